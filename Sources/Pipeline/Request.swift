@@ -51,6 +51,8 @@ package final class Request: @unchecked Sendable {
     @exclusivity(unchecked) var isForwarded: Bool = false
     /// A Redis client's pop. It needs a session in cluster mode too, so the owner's leader forwards it to itself.
     @exclusivity(unchecked) var isClientPop: Bool = false
+    /// It is its Redis connection's only request in flight, and its client never sees a key version.
+    @exclusivity(unchecked) var mayMerge: Bool = false
     /// How `OpenWork` counts it until its response.
     @exclusivity(unchecked) var kind: OpenWork.Kind = .request
     /// Its share of the `SpaceLedger`, until its result.

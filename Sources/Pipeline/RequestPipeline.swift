@@ -47,6 +47,8 @@ package final class RequestPipeline: Sendable {
     let largeResults: AnswerGate = AnswerGate()
     /// The same for forwarded writes. Each group has its own, so that an outage delays no other group.
     let forwardedLargeResults: Mutex<[GroupID: AnswerGate]> = Mutex([:])
+    /// The commands to forward at the end of the event loop's turn, at most one per connection.
+    let mergeQueue: Mutex<[Request]> = Mutex([])
     /// The space that a range delete needs is unknown before apply, so they run one at a time while space is short.
     let rangeDeletes: AnswerGate = AnswerGate(1)
 

@@ -51,6 +51,7 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
     var timers: [(due: UInt64, body: () -> Void)]?
     private let watchLimits: WatchLimits
 
+    private var turn: [() -> Void]?
     private var routes = RoutingTable()
     private let engine = MemoryEngine()
     private let families: FamilyTable
@@ -224,6 +225,15 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
         if timers?.append((wallTime + milliseconds, body)) != nil { return }
         if milliseconds == WaitCoordinator.roundMillisecondsMax { return wakeTimeouts.append(body) }
         tasks += [{ self.advance(milliseconds: milliseconds) }, body]
+    }
+
+    func afterTurn(_ body: @escaping @Sendable () -> Void) { if turn?.append(body) == nil { body() } }
+
+    /// Runs `body` as one turn of the event loop.
+    func inOneTurn(_ body: () -> Void) {
+        turn = []
+        body()
+        for end in turn.take() ?? [] { end() }
     }
 
     func runScripts(in lane: ScriptLane, _ body: @escaping @Sendable (any ScriptInterpreter) -> Void) -> Bool {

@@ -48,7 +48,7 @@ public final class CommandSpec: Sendable {
     }
 
     public enum Flag: Sendable {
-        /// Reported by `COMMAND`.
+        /// It accesses a few rows for each argument. `COMMAND` reports it, and a proxy may merge it with others.
         case fast
         /// It needs a seed.
         case random

@@ -4,6 +4,8 @@ internal import Keyspace
 /// A command of the `CommandSpec` table with its arguments, in Redis syntax.
 public final class TypedCommand: KeyCommand {
     private static let argumentOverhead: Int = 8
+    /// Each may address an element of the largest size.
+    private static let boundedArgumentsMax: Int = 12
 
     public let spec: CommandSpec
     /// Without the command's name.
@@ -48,6 +50,11 @@ public final class TypedCommand: KeyCommand {
         writer.byte(UInt8(clamping: keyPrefixLength))
         writer.varint(seed)
         writer.varint(time)
+    }
+
+    /// The second argument of a pop is a count.
+    public var hasBoundedCost: Bool {
+        spec.flags.contains(.fast) && arguments.count <= (spec.pops == nil ? Self.boundedArgumentsMax : 1)
     }
 
     public var validationError: String? {

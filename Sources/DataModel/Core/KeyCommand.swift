@@ -20,6 +20,8 @@ public protocol KeyCommand: Sendable {
     var skipsOnFailure: Int { get }
     /// The new value, if the effect does not depend on the key's old record, which then need not be read.
     var blindWrite: [UInt8]? { get }
+    /// It accesses a few rows of one key, so it cannot exceed a `RequestBudget` whatever the stored data.
+    var hasBoundedCost: Bool { get }
     /// Describes an argument that is invalid whatever the stored data.
     var validationError: String? { get }
 
@@ -39,6 +41,7 @@ extension KeyCommand {
     }
     public var skipsOnFailure: Int { 0 }
     public var blindWrite: [UInt8]? { nil }
+    public var hasBoundedCost: Bool { false }
     public var validationError: String? { nil }
 }
 

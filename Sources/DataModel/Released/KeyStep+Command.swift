@@ -53,6 +53,15 @@ extension KeyStep: KeyCommand {
         if case .set(let value, .always, .endless) = action, value.count <= Limits.valueBytesMax { value } else { nil }
     }
 
+    public var hasBoundedCost: Bool {
+        switch action {
+        case .set(_, let condition, _), .delete(let condition):
+            condition == .always || condition == .absent || condition == .present
+        case .add, .limit: true
+        default: false
+        }
+    }
+
     public var validationError: String? { action.rangeError }
 }
 
@@ -65,6 +74,8 @@ public struct GetString: KeyCommand {
     public var traits: CommandTraits {
         guardsNext ? [.reads, .returnsValues, .guardsNext, .consumes] : [.reads, .returnsValues, .returnsRecord]
     }
+
+    public var hasBoundedCost: Bool { true }
 
     public init(_ key: [UInt8], guardsNext: Bool = false) { (self.key, self.guardsNext) = (key, guardsNext) }
 

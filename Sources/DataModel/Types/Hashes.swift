@@ -8,29 +8,34 @@ final class HashValue: MemberTable {
 
 enum HashCommands {
     static let all: [CommandSpec] = [
-        CommandSpec("hset", -4, .v3, .add, "Sets fields of a hash.", set),
-        CommandSpec("hmset", -4, .v3, .add, event: "hset", "Sets fields of a hash.") { call in
+        CommandSpec("hset", -4, .v3, .add, flags: [.fast], "Sets fields of a hash.", set),
+        CommandSpec("hmset", -4, .v3, .add, flags: [.fast], event: "hset", "Sets fields of a hash.") { call in
             _ = try set(call)
             return .ok
         },
-        CommandSpec("hsetnx", 4, .v3, .add, event: "hset", "Sets a field that does not exist.") { call in
+        CommandSpec("hsetnx", 4, .v3, .add, flags: [.fast], event: "hset", "Sets a field that does not exist.") {
+            call in
             let hash: HashValue = try call.open()
             return .flag(try hash.update(try call.next()) { try $0 ?? call.next() } == nil)
         },
-        CommandSpec("hget", 3, .v3, .read, "Returns a field's value.") { .optional(try value($0)) },
-        CommandSpec("hexists", 3, .v3, .read, "Tests whether a field exists.") { .flag(try value($0) != nil) },
+        CommandSpec("hget", 3, .v3, .read, flags: [.fast], "Returns a field's value.") { .optional(try value($0)) },
+        CommandSpec("hexists", 3, .v3, .read, flags: [.fast], "Tests whether a field exists.") {
+            .flag(try value($0) != nil)
+        },
         CommandSpec("hstrlen", 3, .v3, .read, "Returns the length of a field's value.") {
             .integer(try value($0)?.count ?? 0)
         },
         CommandSpec("hmget", -3, .v3, .read, "Returns the values of several fields.", values),
-        CommandSpec("hdel", -3, .v3, .remove, "Deletes fields.") { try HashValue.removeMembers($0) },
-        CommandSpec("hlen", 2, .v3, .read, "Returns the number of fields.") { try HashValue.length($0) },
+        CommandSpec("hdel", -3, .v3, .remove, flags: [.fast], "Deletes fields.") { try HashValue.removeMembers($0) },
+        CommandSpec("hlen", 2, .v3, .read, flags: [.fast], "Returns the number of fields.") {
+            try HashValue.length($0)
+        },
         CommandSpec("hkeys", 2, .v3, .read, "Returns all fields.") { .strings(try entries($0).map { $0.member }) },
         CommandSpec("hvals", 2, .v3, .read, "Returns all values.") { .strings(try entries($0).map { $0.payload }) },
         CommandSpec("hgetall", 2, .v3, .read, "Returns all fields and values.") {
             .strings(try entries($0).flatMap { [$0.member, $0.payload] }, as: .map)
         },
-        CommandSpec("hincrby", 4, .v3, .update, "Adds to an integer field.", increment),
+        CommandSpec("hincrby", 4, .v3, .update, flags: [.fast], "Adds to an integer field.", increment),
         CommandSpec("hincrbyfloat", 4, .v3, .update, "Adds to a decimal field.", incrementDecimal),
         CommandSpec("hrandfield", -2, .v3, .read, flags: [.random], "Returns random fields.") {
             try HashValue.randomMembers($0, payloadOption: "WITHVALUES")

@@ -15,13 +15,17 @@ enum SetCommands {
     static let all: [CommandSpec] = members + SetAlgebra.setCommands
 
     private static let members: [CommandSpec] = [
-        CommandSpec("sadd", -3, .v3, .add, "Adds members to a set.") { call in
+        CommandSpec("sadd", -3, .v3, .add, flags: [.fast], "Adds members to a set.") { call in
             let set: SetValue = try call.open()
             return .integer(try call.rest().count { try set.insert($0) })
         },
-        CommandSpec("srem", -3, .v3, .remove, "Removes members.") { try SetValue.removeMembers($0) },
-        CommandSpec("scard", 2, .v3, .read, "Returns the number of members.") { try SetValue.length($0) },
-        CommandSpec("sismember", 3, .v3, .read, "Tests whether a member exists.") { try contains($0).first ?? .null },
+        CommandSpec("srem", -3, .v3, .remove, flags: [.fast], "Removes members.") { try SetValue.removeMembers($0) },
+        CommandSpec("scard", 2, .v3, .read, flags: [.fast], "Returns the number of members.") {
+            try SetValue.length($0)
+        },
+        CommandSpec("sismember", 3, .v3, .read, flags: [.fast], "Tests whether a member exists.") {
+            try contains($0).first ?? .null
+        },
         CommandSpec("smismember", -3, .v3, .read, "Tests whether several members exist.") { .array(try contains($0)) },
         CommandSpec("smembers", 2, .v3, .read, "Returns all members.") {
             .strings(try ($0.open() as SetValue).all().map { $0.member }, as: .set)

@@ -259,7 +259,7 @@ package final class CommandScheduler {
             let request = Request(
                 .execute(next.batch), session: next.session, forwards: next.forwards, id: UInt64(index), sink: mailbox)
             (request.ignoresBackpressure, request.isFollowerRead) = (isWatch, allowsFollowerReads)
-            request.waitsForSpace = next.isAlone
+            (request.waitsForSpace, request.mayMerge) = (next.isAlone, next.isAlone && !isWatch)
             request.isClientPop = !request.isRead && next.session == nil && next.batch.hasPop
             return pipeline.process(request, in: &submission)
         }

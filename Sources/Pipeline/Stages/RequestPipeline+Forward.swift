@@ -15,17 +15,26 @@ extension RequestPipeline {
             work.end(exchange(&request.kind, with: .request))
         }
         if case .scan(let scan) = request.operation, scan.shards == [] { return scanCluster(scan, for: request) }
-        guard !request.isRead, let batch = request.batch, batch.traits.contains(.returnsValues) else {
+        guard !merge(request) else { return }
+        guard !request.isRead, request.batch?.traits.contains(.returnsValues) == true else {
             return send(request, leaving: nil)
         }
-        let owner = routes.owner(of: request.shard) ?? .none
+        limitResults(of: [request]) { self.send(request, leaving: $0) }
+    }
+
+    /// Delays writes that return values while their group has many in flight. `send` must leave the gate that it gets.
+    func limitResults(of requests: [Request], _ send: @escaping @Sendable (AnswerGate?) -> Void) {
+        guard !requests[0].isRead, requests.contains(where: { $0.batch?.traits.contains(.returnsValues) == true })
+        else { return send(nil) }
+        let owner = routes.owner(of: requests[0].shard) ?? .none
         let gate = forwardedLargeResults.withLock { gates in
             let gate = gates[owner] ?? AnswerGate()
             gates[owner] = gate
             return gate
         }
-        let place = gate.enter(batch.payloadBytes) { self.send(request, leaving: gate) }
-        if place == .none { reply(to: request, .failed(.overloaded)) }
+        guard gate.enter(requests.reduce(0) { $0 + ($1.batch?.payloadBytes ?? 0) }, { send(gate) }) == .none
+        else { return }
+        for request in requests { reply(to: request, .failed(.overloaded)) }
     }
 
     private func send(_ request: Request, leaving gate: AnswerGate?) {

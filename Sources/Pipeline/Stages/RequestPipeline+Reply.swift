@@ -14,7 +14,7 @@ extension RequestPipeline {
     func reply(to request: Request, executed outcome: CommandOutcome) {
         releaseSpace(of: request)
         let count = request.single != nil ? 1 : request.batch?.executedCount(results: outcome.answers.count) ?? 1
-        group?.count(request, executed: count, error: nil)
+        if request.routing != .remote { group?.count(request, executed: count, error: nil) }
         request.sink.send(outcome, for: request.id)
         work.end(request.kind)
     }

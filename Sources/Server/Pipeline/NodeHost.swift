@@ -5,6 +5,8 @@ internal import FlotillaClientCore
 internal import FlotillaPipeline
 internal import Keyspace
 internal import Logging
+internal import NIOCore
+internal import NIOPosix
 internal import RaftHost
 
 /// Gives the request pipeline the real clocks, and a client of the cluster for forwarding.
@@ -49,6 +51,10 @@ final class NodeHost: PipelineHost {
 
     func after(milliseconds: UInt64, _ body: @escaping @Sendable () -> Void) {
         DispatchQueue.global().asyncAfter(deadline: .now() + .milliseconds(Int(milliseconds)), execute: body)
+    }
+
+    func afterTurn(_ body: @escaping @Sendable () -> Void) {
+        if let loop = MultiThreadedEventLoopGroup.currentEventLoop { loop.execute(body) } else { body() }
     }
 
     func reportLoss(from key: [UInt8], because reason: String) {

@@ -14,8 +14,12 @@ package struct RedisHistory {
         var execution: (position: Int, reply: [String])?
         /// Its client has learned that it had no effect, or its element was requeued.
         var isVoid: Bool = false
+        /// It may execute only if the key has had one value from this position on.
+        var watched: (key: String, position: Int)?
 
-        var isPop: Bool { commands.count == 1 && ["BLPOP", "LMPOP", "BZPOPMIN"].contains(commands[0][0]) }
+        var isPop: Bool { commands.count == 1 && ["LPOP", "BLPOP", "LMPOP", "BZPOPMIN"].contains(commands[0][0]) }
+        /// The key and the element that a pop has removed.
+        var popped: [String]? { execution.map { commands[0][0] == "LPOP" ? [commands[0][1]] + $0.reply : $0.reply } }
         var isBlocking: Bool { commands.count == 1 && (commands[0][0].first == "B" || commands[0].contains("BLOCK")) }
     }
 
@@ -37,6 +41,13 @@ package struct RedisHistory {
             Operation(commands: commands, connection: connection, isWrite: isWrite, sentAt: states.count - 1))
     }
 
+    /// The number of writes that have been executed.
+    var position: Int { states.count - 1 }
+
+    mutating func requireUnchanged(_ key: String, since position: Int, for id: Int) {
+        operations[id].watched = (key, position)
+    }
+
     /// A replica has applied the write, and its session did not recognize it as a retry.
     package mutating func executed(_ id: Int) throws(Violation) {
         let operation = operations[id]
@@ -45,6 +56,11 @@ package struct RedisHistory {
         guard operation.execution == nil else { throw violation(id, "is executed twice") }
         guard !operation.isVoid else {
             throw violation(id, "is executed after its client learned that it had no effect")
+        }
+        if let (key, position) = operation.watched,
+            states[position...].contains(where: { $0[key] != states[position][key] })
+        {
+            throw violation(id, "is executed although its watched key has changed")
         }
         if operation.isBlocking, reply == RedisModel.null { return }
         if let later = lastWrites.updateValue(id, forKey: operation.connection), later > id {
@@ -58,7 +74,7 @@ package struct RedisHistory {
     /// A node has executed `LPUSH key element` or `ZADD key score member`.
     package mutating func requeued(_ words: [String]) throws(Violation) {
         let popped = [words[1]] + words[2...].reversed()
-        guard let index = unsettledPops.firstIndex(where: { operations[$0.id].execution?.reply == popped }) else {
+        guard let index = unsettledPops.firstIndex(where: { operations[$0.id].popped == popped }) else {
             throw Violation(sentence: "\(popped.map { $0.prefix(20) }) is requeued, but no undelivered pop holds it")
         }
         operations[unsettledPops.remove(at: index).id].isVoid = true
@@ -106,6 +122,8 @@ package struct RedisHistory {
     }
 
     func lastCommand(_ id: Int) -> [String] { operations[id].commands.last ?? [] }
+    func connection(of id: Int) -> Int { operations[id].connection }
+    func isGuarded(_ id: Int) -> Bool { operations[id].watched != nil }
     func isBlocking(_ id: Int) -> Bool { operations[id].isBlocking }
     func isExecuted(_ id: Int) -> Bool { operations[id].execution != nil }
 

@@ -26,6 +26,7 @@ struct RedisModel {
         if let reply = execute(standalone: words) { return reply }
         let key = words[1]
         switch words[0] {
+        case "WATCH": return ["OK"]
         case "ECHO": return [key]
         case "EVAL", "EVAL_RO": return [words[4]] + SimpleScripts.run(words[1]) { execute(command: $0) }
         case "GET": return values[key] ?? Self.null

@@ -23,6 +23,8 @@ final class SimulatedConnection: ConnectionDelegate, @unchecked Sendable {
     var outstanding: [Int?] = []
     /// The current command has joined the wait queues.
     var hasWaited: Bool = false
+    /// It gets no random commands.
+    var isScripted: Bool = false
     private var timerNumber: Int = 0
 
     init(_ number: Int, _ frontEnd: FrontEnd, isProxy: Bool, isStandalone: Bool, seed: UInt64) {

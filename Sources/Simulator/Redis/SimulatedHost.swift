@@ -76,6 +76,10 @@ class SimulatedHost: PipelineHost, @unchecked Sendable {
         emit { world, node in world.after(milliseconds + world.delay(8), on: node) { _ in body() } }
     }
 
+    func afterTurn(_ body: @escaping @Sendable () -> Void) {
+        emit { world, node in world.after(world.delay(3) - 1, on: node) { _ in body() } }
+    }
+
     func runScripts(in lane: ScriptLane, _ body: @escaping @Sendable (any ScriptInterpreter) -> Void) -> Bool {
         emit { [outbox] world, node in
             world.after(world.delay(8), on: node) { world in

@@ -23,7 +23,9 @@ extension World {
     mutating func runRedisClients() throws {
         guard now < options.faultyTime + options.healingTime / 4 else { return }
         queue.schedule(.redis { try $0.runRedisClients() }, at: now + delay(knobs.isSlow ? 300 : 40))
-        let open = redis.connections.filter { $0.state == .open && $0.host.isAlive && !$0.scheduler.isStopping }
+        let open = redis.connections.filter {
+            $0.state == .open && $0.host.isAlive && !$0.scheduler.isStopping && !$0.isScripted
+        }
         guard open.count >= 2 + 2 * knobs.clients, let connection = open.randomElement(using: &random) else {
             return connect(isStandalone: chance(12))
         }
@@ -43,6 +45,7 @@ extension World {
             deliver(Int(delay(UInt64(connection.inFlight.count) * 2)), on: connection)
             deliver(.max, on: connection)
         }
+        if chance(8), initialVersion.supports(.managedHosts) { sendSimultaneousCommands(to: connection.host.index) }
         if chance(1) { after(delay(20), on: connection.host.index) { try $0.beginShutdown(of: connection.host.index) } }
         guard chance(8) else { return }
         let isHalf = chance(50)
@@ -62,7 +65,7 @@ extension World {
         connect(to: node, isProxy: isProxy, isStandalone: isStandalone)
     }
 
-    private mutating func connect(to node: Int, isProxy: Bool, isStandalone: Bool = false) {
+    mutating func connect(to node: Int, isProxy: Bool, isStandalone: Bool = false) {
         guard let frontEnd = frontEnd(of: node), frontEnd.pipeline.work.admitsClients
         else { return }
         let connection = SimulatedConnection(
@@ -135,6 +138,12 @@ extension World {
         let lines = isWrite && (!line.contains("<") || chance(10)) ? ["SET @t <\(id)>", line] : [line]
         let tag = tag == "{r2}" && !knobs.isSlow ? tag + String(repeating: "-", count: Limits.shortKeyBytesMax) : tag
         let commands = lines.map { $0.replacing("@", with: tag).split(separator: " ").map { String($0) } }
+        send(commands, isWrite: isWrite, on: connection)
+    }
+
+    /// Several commands form a transaction.
+    mutating func send(_ commands: [[String]], isWrite: Bool = true, on connection: SimulatedConnection) {
+        let id = redis.history.nextID
         redis.history.sent(commands, on: connection.number, isWrite: isWrite)
         if trace != nil { note(at: "r\(connection.number)", "sends \(redis.history.describe(id))") }
         guard commands.count > 1 else { return connection.send(commands[0], for: id) }
@@ -146,7 +155,7 @@ extension World {
         after(delay(4), on: connection.host.index) { try $0.serve(connection: connection.number, receiving: count) }
     }
 
-    private mutating func close(_ connection: SimulatedConnection, onlyInput: Bool) throws {
+    mutating func close(_ connection: SimulatedConnection, onlyInput: Bool) throws {
         try serve(connection: connection.number, receiving: .max)
         guard connection.state == .open else { return }
         note(at: "r\(connection.number)", onlyInput ? "closes its side" : "vanishes")
@@ -202,8 +211,13 @@ extension World {
             if text.contains("this delete does not fit") { try checkRefusedDelete(id) }
             try redis.history.refused(id)
         case .nullArray where isBlocking && connection.state == .inputClosed: try redis.history.refused(id)
+        case .nullArray where redis.history.isGuarded(id):
+            report.redis[.abortedTransactions] += 1
+            try redis.history.refused(id)
         default:
             report.redis[.replies] += 1
+            if redis.history.isGuarded(id) { report.redis[.guardedTransactions] += 1 }
+            if redis.history.lastCommand(id)[0] == "WATCH" { sendGuardedWrite(on: connection) }
             switch (redis.history.lastCommand(id)[0], items.last.flatMap { Int($0) } ?? 0) {
             case ("ZCOUNT", 257...): report.redis[.largeRanks] += 1
             case ("ZREMRANGEBYRANK", 257...): report.redis[.largeRemovals] += 1
@@ -231,7 +245,9 @@ extension World {
         if reply == .forgotten, !options.upgrades, try activeVersion(node).supports(.largeResults) {
             try violate("a session has dropped the result of entry \(entry.index)")
         }
-        guard case .transacted(let outcome) = reply else { return true }
+        guard case .transacted(let outcome) = reply, batch.first.guards.isEmpty || outcome.isCarriedOut else {
+            return true
+        }
         if let stamp, !redis.appliedStamps.insert(ClusterHistory.Stamp(stamp)).inserted {
             report.redis[.retries] += 1
             return true
@@ -247,7 +263,7 @@ extension World {
             try redis.history.requeued(words)
             return true
         }
-        var answers = outcome.answers[...]
+        var (answers, senders) = (outcome.answers[...], Set<Int>())
         for index in 0..<batch.executedCount(results: outcome.answers.count) {
             defer { answers = answers.dropFirst(batch[index].commands.count) }
             // A script without writes is checked as a read.
@@ -260,7 +276,9 @@ extension World {
             report.redis[.keyspaceReads] += batch[index].flattenedCommands.count { $0.traits.contains(.prefix) }
             note(node, "executes command \(id) at \(entry.index)")
             try redis.history.executed(id)
+            if !redis.history.isBlocking(id) { senders.insert(redis.history.connection(of: id)) }
         }
+        if senders.count > 1 { report.redis[.mergedBatches] += 1 }
         return true
     }
 

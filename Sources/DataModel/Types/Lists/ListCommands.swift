@@ -6,16 +6,18 @@ enum ListCommands {
     private static func commands(left: Bool) -> [CommandSpec] {
         let (side, end): (String, String) = left ? ("l", "head") : ("r", "tail")
         return [
-            CommandSpec("\(side)push", -3, .v3, .add, "Adds elements at the \(end) of a list.") {
+            CommandSpec("\(side)push", -3, .v3, .add, flags: [.fast], "Adds elements at the \(end) of a list.") {
                 try push($0, left: left, creates: true)
             },
             CommandSpec(
-                "\(side)pushx", -3, .v3, .add, event: "\(side)push", "Adds elements at the \(end) of an existing list."
+                "\(side)pushx", -3, .v3, .add, flags: [.fast], event: "\(side)push",
+                "Adds elements at the \(end) of an existing list."
             ) {
                 try push($0, left: left, creates: false)
             },
             CommandSpec(
-                "\(side)pop", -2, .v3, .pop, pops: left ? .head : .tail, "Removes and returns elements at the \(end)."
+                "\(side)pop", -2, .v3, .pop, flags: [.fast], pops: left ? .head : .tail,
+                "Removes and returns elements at the \(end)."
             ) {
                 try pop($0, left: left)
             },
@@ -33,7 +35,7 @@ enum ListCommands {
     }
 
     private static let others: [CommandSpec] = [
-        CommandSpec("llen", 2, .v3, .read, "Returns the length of a list.") {
+        CommandSpec("llen", 2, .v3, .read, flags: [.fast], "Returns the length of a list.") {
             .integer((try $0.open() as ListValue).count)
         },
         CommandSpec("lindex", 3, .v3, .read, "Returns an element by its index.") { call in

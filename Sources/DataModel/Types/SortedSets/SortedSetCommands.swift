@@ -6,14 +6,23 @@ enum SortedSetCommands {
 
     private static let members: [CommandSpec] = [
         CommandSpec(
-            "zadd", -4, .v3, .add, readsIf: hasIncrOption, "Adds members to a sorted set, or updates their scores."
+            "zadd", -4, .v3, .add, flags: [.fast], readsIf: hasIncrOption,
+            "Adds members to a sorted set, or updates their scores."
         ) {
             try add($0, increments: false)
         },
-        CommandSpec("zincrby", 4, .v3, .update, "Adds to a member's score.") { try add($0, increments: true) },
-        CommandSpec("zrem", -3, .v3, .remove, "Removes members.") { try SortedSetValue.removeMembers($0) },
-        CommandSpec("zcard", 2, .v3, .read, "Returns the number of members.") { try SortedSetValue.length($0) },
-        CommandSpec("zscore", 3, .v3, .read, "Returns a member's score.") { try scores($0).first ?? .null },
+        CommandSpec("zincrby", 4, .v3, .update, flags: [.fast], "Adds to a member's score.") {
+            try add($0, increments: true)
+        },
+        CommandSpec("zrem", -3, .v3, .remove, flags: [.fast], "Removes members.") {
+            try SortedSetValue.removeMembers($0)
+        },
+        CommandSpec("zcard", 2, .v3, .read, flags: [.fast], "Returns the number of members.") {
+            try SortedSetValue.length($0)
+        },
+        CommandSpec("zscore", 3, .v3, .read, flags: [.fast], "Returns a member's score.") {
+            try scores($0).first ?? .null
+        },
         CommandSpec("zmscore", -3, .v3, .read, "Returns the scores of several members.") { .array(try scores($0)) },
         CommandSpec("zrank", 3, .v3, .read, "Returns a member's rank, from the lowest score.") {
             try rank($0, reverse: false)
@@ -38,7 +47,8 @@ enum SortedSetCommands {
         let (name, end): (String, String) = lowest ? ("zpopmin", "lowest") : ("zpopmax", "highest")
         return [
             CommandSpec(
-                name, -2, .v3, .pop, pops: .sortedSet, "Removes and returns the members with the \(end) scores."
+                name, -2, .v3, .pop, flags: [.fast], pops: .sortedSet,
+                "Removes and returns the members with the \(end) scores."
             ) { call in
                 let (key, count): ([UInt8], Int?) = (try call.next(), try call.popCount())
                 let popped: [ScoredMember] = try (call.open(key) as SortedSetValue).pop(count ?? 1, lowest: lowest)

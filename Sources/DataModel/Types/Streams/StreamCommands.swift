@@ -4,7 +4,7 @@ internal import Keyspace
 enum StreamCommands {
     static let all: [CommandSpec] = [
         CommandSpec("xadd", -5, .v3, .add, "Appends an entry to a stream.", add),
-        CommandSpec("xlen", 2, .v3, .read, "Returns the number of entries.") {
+        CommandSpec("xlen", 2, .v3, .read, flags: [.fast], "Returns the number of entries.") {
             .integer((try $0.open() as StreamValue).count)
         },
         CommandSpec("xrange", -4, .v3, .read, "Returns a range of entries.") { try range($0, reverse: false) },

@@ -37,7 +37,7 @@ enum StreamGroupCommands {
             "xreadgroup", -7, .v3, .pop, keys: StreamRead.keys, timeout: .blockOption,
             event: "xgroup-createconsumer", "Delivers entries to a consumer.",
             read),
-        CommandSpec("xack", -4, .v3, .remove, event: "", "Acknowledges delivered entries.") { call in
+        CommandSpec("xack", -4, .v3, .remove, flags: [.fast], event: "", "Acknowledges delivered entries.") { call in
             let stream: StreamValue = try call.open()
             guard let group = try StreamGroup.find(try call.next(), in: stream) else { return .integer(0) }
             let count: Int = try call.rest().map { try StreamID($0) }.count { try group.setPending($0, nil) }
