@@ -116,6 +116,12 @@ public protocol ReadView: AnyObject {
 public protocol ReadSnapshot: ReadView, Sendable {
     /// Later reads throw `closed`. Closing again does nothing.
     func close()
+    /// A hint that many short scans follow, and that the snapshot closes soon. By default it does nothing.
+    func expectShortScans()
+}
+
+extension ReadSnapshot {
+    public func expectShortScans() {}
 }
 
 /// What a cursor reads of each pair.

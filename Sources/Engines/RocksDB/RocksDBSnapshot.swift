@@ -10,6 +10,8 @@
         fileprivate let options: OpaquePointer
         fileprivate let compactor: RocksDBCompactor
         fileprivate let isClosed = Atomic<Bool>(false)
+        /// By family number, from `expectShortScans` until `close`. Each keeps its tables and a few cached blocks.
+        private let idleIterators: Mutex<[UInt32: UnsafeSendable<RocksIterator>]?> = Mutex(nil)
 
         init(_ database: RocksDatabase, _ families: FamilyMap<RocksFamily>, _ compactor: RocksDBCompactor) {
             self.compactor = compactor
@@ -24,8 +26,24 @@
 
         func close() {
             guard !isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
+            idleIterators.withLock { $0 = nil }
             rocksdb_readoptions_destroy(options)
             rocksdb_release_snapshot(database.raw, snapshot)
+        }
+
+        func expectShortScans() { if !isClosed.load(ordering: .relaxed) { idleIterators.withLock { $0 = [:] } } }
+
+        fileprivate func iterator(of family: RocksFamily, lower: [UInt8], upper: [UInt8]?) -> RocksIterator {
+            guard let upper, !lower.isEmpty,
+                let idle = idleIterators.withLock({ $0?.removeValue(forKey: family.number) })?.value
+            else { return RocksIterator(family, in: database, snapshot: snapshot, lower: lower, upper: upper) }
+            idle.move(to: lower, upper)
+            return idle
+        }
+
+        fileprivate func keep(_ iterator: RocksIterator, of family: RocksFamily) {
+            let idle = UnsafeSendable(iterator)
+            idleIterators.withLock { $0?[family.number] = idle }
         }
 
         private func handle(_ family: FamilyID) throws(EngineError) -> RocksFamily {
@@ -99,7 +117,7 @@
             _ family: FamilyID, lower: [UInt8], upper: [UInt8]?, reverse: Bool, reading contents: CursorContents
         ) throws(EngineError) -> any Cursor {
             RocksCursor(
-                try handle(family), database: database, snapshot: snapshot, owner: self, lower: lower, upper: upper,
+                try handle(family), database: database, owner: self, lower: lower, upper: upper,
                 reverse: reverse, contents)
         }
     }
@@ -110,8 +128,8 @@
     private final class RocksCursor: Cursor {
         private let database: RocksDatabase
         private let checksEachRow: Bool
+        private let source: RocksIterator
         private let iterator: OpaquePointer
-        private let options: OpaquePointer
         private let owner: RocksSnapshot
         private let family: RocksFamily
         private let lower: [UInt8]
@@ -119,14 +137,15 @@
         private let reverse: Bool
         private let contents: CursorContents
         @exclusivity(unchecked) private(set) var valueBytesRead = 0
-        /// RocksDB keeps pointers to both bounds.
-        private let bounds: UnsafeMutableRawBufferPointer
+        private let blocksReadBefore: UInt64
+        /// It has both bounds, and has met no error.
+        @exclusivity(unchecked) private var isReusable: Bool
         @exclusivity(unchecked) private var isPositioned: Bool = false
         @exclusivity(unchecked) private var isFinished: Bool
 
         init(
-            _ family: RocksFamily, database: RocksDatabase, snapshot: OpaquePointer, owner: RocksSnapshot,
-            lower: [UInt8], upper: [UInt8]?, reverse: Bool, _ contents: CursorContents
+            _ family: RocksFamily, database: RocksDatabase, owner: RocksSnapshot, lower: [UInt8], upper: [UInt8]?,
+            reverse: Bool, _ contents: CursorContents
         ) {
             self.database = database
             checksEachRow = family.mayHaveRangeDeletions
@@ -136,31 +155,16 @@
             self.lower = lower
             self.upper = upper
             self.reverse = reverse
-            options = rocksdb_readoptions_create()
-            rocksdb_readoptions_set_snapshot(options, snapshot)
-            // Without total order the iterator could skip what a bloom prefix hides; we use none, but say so.
-            rocksdb_readoptions_set_total_order_seek(options, 1)
-            // Of a family that is read to its end nothing is read again soon, and what others read stays in the cache.
-            if upper == nil { rocksdb_readoptions_set_fill_cache(options, 0) }
-            if upper == nil, lower.isEmpty { rocksdb_readoptions_set_readahead_size(options, 1 << 20) }
-            rocksdb_readoptions_set_ignore_range_deletions(options, 1)
-            // Without bounds, RocksDB would skip any number of tombstones beyond them in search of a live row.
-            let bounds: UnsafeMutableRawBufferPointer = .allocate(
-                byteCount: lower.count + (upper?.count ?? 0), alignment: 1)
-            bounds.copyBytes(from: lower + (upper ?? []))
-            self.bounds = bounds
             isFinished = upper.map { compareKeys(lower, $0) >= 0 } ?? false
-            if !isFinished, let start = UnsafeRawBufferPointer(bounds).chars {
-                if !lower.isEmpty { rocksdb_readoptions_set_iterate_lower_bound(options, start, lower.count) }
-                if let upper { rocksdb_readoptions_set_iterate_upper_bound(options, start + lower.count, upper.count) }
-            }
-            iterator = rocksdb_create_iterator_cf(database.raw, options, family.raw)
+            isReusable = !isFinished && !lower.isEmpty && upper != nil
+            blocksReadBefore = flotilla_rocksdb_blocks_read()
+            source = owner.iterator(of: family, lower: lower, upper: upper)
+            iterator = source.raw
         }
 
+        /// An iterator that has read from disk may hold large blocks beyond the cache's capacity.
         deinit {
-            rocksdb_iter_destroy(iterator)
-            rocksdb_readoptions_destroy(options)
-            bounds.deallocate()
+            if isReusable, flotilla_rocksdb_blocks_read() == blocksReadBefore { owner.keep(source, of: family) }
         }
 
         /// A key's block has its value too, which was read with it; this copies nothing.
@@ -213,7 +217,12 @@
                 var count: Int = 0
                 key = UnsafeRawBufferPointer(start: rocksdb_iter_key(iterator, &count), count: count)
             } else {
-                try rocksCall("reading a range") { rocksdb_iter_get_error(iterator, $0) }
+                do throws(EngineError) {
+                    try rocksCall("reading a range") { rocksdb_iter_get_error(iterator, $0) }
+                } catch {
+                    isReusable = false
+                    throw error
+                }
                 isFinished = true
             }
             let skipped: Int = Int(flotilla_rocksdb_skipped_tombstones() - skippedBefore)

@@ -116,7 +116,7 @@ final class ReadDesk: Sendable {
         private let views: (plain: ReadResult, cached: ReadResult)
         private var count: Int = 0
 
-        init(_ desk: ReadDesk) { (self.desk, views) = (desk, desk.takeSnapshot()) }
+        init(_ desk: ReadDesk) { (self.desk, views) = (desk, desk.takeSnapshot(isForClients: true)) }
 
         mutating func answer(_ read: ClientRead, _ replies: ReplyBatch) {
             _ = read.answer(views.cached, replies)
@@ -132,10 +132,11 @@ final class ReadDesk: Sendable {
         }
     }
 
-    private func takeSnapshot() -> (plain: ReadResult, cached: ReadResult) {
+    private func takeSnapshot(isForClients: Bool = false) -> (plain: ReadResult, cached: ReadResult) {
         let written: UInt64 = cache.written
         do throws(EngineError) {
             let snapshot: any ReadSnapshot = try engine.snapshot()
+            if isForClients { snapshot.expectShortScans() }
             return (.ready(snapshot), .ready(View(self, asOf: written, over: snapshot)))
         } catch {
             return (.failed(error), .failed(error))

@@ -24,6 +24,9 @@ const char *flotilla_rocksdb_version(void);
 /// The number of tombstones that iterators have skipped on this thread. The C API would allocate for each query.
 uint64_t flotilla_rocksdb_skipped_tombstones(void);
 
+/// The blocks that this thread has read from table files, because the block cache lacked them.
+uint64_t flotilla_rocksdb_blocks_read(void);
+
 #ifdef __cplusplus
 }
 #endif
