@@ -7,11 +7,14 @@ import json
 import os
 import re
 import signal
+import statistics
 import subprocess
 import sys
 import time
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 ROOT: Path = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "Tests/Acceptance"))
@@ -22,12 +25,32 @@ ENGINES: list[str] = ["rocksdb", "lmdb", "sqlite"]
 YCSB: list[str] = ["ycsb-c", "ycsb-b", "ycsb-a", "ycsb-f", "ycsb-e"]
 COLORS: list[str] = ["#0072b2", "#e69f00", "#009e73", "#cc79a7", "#56b4e9", "#d55e00"]
 Result = dict[str, Any]
+Name = TypeVar("Name")
+Value = TypeVar("Value")
+
+
+@dataclass
+class System:
+    """A running cluster of Flotilla or etcd."""
+
+    name: str
+    pids: list[int]
+    addresses: list[str]
+    directory: str
+
+    def target(self) -> str:
+        return f"--endpoints={','.join(self.addresses)}"
 
 
 def positive(text: str) -> int:
     if int(text) < 1:
         raise ValueError(text)
     return int(text)
+
+
+def add_sizes(parser: argparse.ArgumentParser, **defaults: int) -> None:
+    for name, default in defaults.items():
+        parser.add_argument(f"--{name.replace('_', '-')}", type=positive, default=default, help=f"default: {default}")
 
 
 def parse(parser: argparse.ArgumentParser) -> argparse.Namespace:
@@ -72,9 +95,27 @@ def with_spread(value: float, low: float, high: float) -> str:
     return f"{value:{form}}" + (f" ({low:{form}}–{high:{form}})" if high > low else "")
 
 
+def spread(ratios: list[float]) -> str:
+    return f"{statistics.median(ratios):.2f} ({min(ratios):.2f}–{max(ratios):.2f})"
+
+
+def relative(ours: Iterable[float], theirs: Iterable[float]) -> str:
+    """The median and range of the ratios of each round."""
+    return spread([left / right for left, right in zip(ours, theirs, strict=True)])
+
+
+def interleave(rounds: int, measurements: Mapping[Name, Callable[[], Value]]) -> dict[Name, list[Value]]:
+    """Runs every measurement once per round. Every other round has the reverse order."""
+    results: dict[Name, list[Value]] = {name: [] for name in measurements}
+    for number in range(rounds):
+        for name in list(measurements)[::-1 if number % 2 else 1]:
+            results[name].append(measurements[name]())
+    return results
+
+
 def cpu_seconds(pid: int) -> float:
-    fields: list[str] = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+    """Reads the clock that clock_getcpuclockid(3) names. /proc/PID/stat has a resolution of only 10 ms."""
+    return time.clock_gettime(~pid << 3 | 2)
 
 
 def counter(pid: int, file: str, name: str) -> int:
@@ -87,7 +128,7 @@ def wait_until_idle(pids: list[int], seconds: float = 30) -> None:
     for _ in range(int(2 * seconds)):
         before: float = sum(map(cpu_seconds, pids))
         time.sleep(0.5)
-        if sum(map(cpu_seconds, pids)) - before < 0.05 * len(pids):
+        if sum(map(cpu_seconds, pids)) - before < 0.05 * min(3, len(pids)):
             return
 
 

@@ -9,23 +9,16 @@ import urllib.request
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from bench_support import harness
+from bench_support import System, harness
 
 
 @dataclass
-class System:
-    name: str
-    pids: list[int]
-    addresses: list[str]
-    directory: str
-
-    def target(self) -> str:
-        return f"--endpoints={','.join(self.addresses)}"
-
-
 class Etcd(System):
+    leader_only: bool
+
     def target(self) -> str:
-        return "--etcd=" + harness.wait_for("etcd's leader", lambda: next(filter(self.leads, self.addresses), None))
+        leader = harness.wait_for("etcd's leader", lambda: next(filter(self.leads, self.addresses), None))
+        return f"--etcd={leader if self.leader_only else ','.join(self.addresses)}"
 
     @staticmethod
     def leads(address: str) -> bool:
@@ -39,7 +32,7 @@ class Etcd(System):
 
 
 @contextlib.contextmanager
-def start_etcd(options: argparse.Namespace) -> Iterator[System]:
+def start_etcd(options: argparse.Namespace, leader_only: bool = False) -> Iterator[System]:
     addresses: list[str] = [f"127.0.0.1:{port}" for port in harness.free_ports(3)]
     peers: list[str] = [f"http://127.0.0.1:{port}" for port in harness.free_ports(3)]
     members: str = ",".join(f"n{number}={url}" for number, url in enumerate(peers))
@@ -55,4 +48,4 @@ def start_etcd(options: argparse.Namespace) -> Iterator[System]:
                 f"--quota-backend-bytes={8 << 30}", "--log-level=error"], stdout=log, stderr=log))
             stack.callback(process.kill)
             pids.append(process.pid)
-        yield Etcd(f"etcd {version}", pids, addresses, directory)
+        yield Etcd(f"etcd {version}", pids, addresses, directory, leader_only)
