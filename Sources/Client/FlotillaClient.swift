@@ -219,7 +219,7 @@ public final class FlotillaClient: Sendable {
             if case .done(let result) = step { done(.success(result)) } else { persist(call, from: step) }
         }
         let asked: KvRequest = call.request(ask, operation(ask.stamp))
-        stream.send(asked, ask.patience, for: waiter)
+        stream.send(asked, ask.patience, cancelIf: call.cancelsRead, for: waiter)
     }
 
     private func begin(_ call: inout KvCall) -> KvCall.Step {
@@ -263,7 +263,8 @@ public final class FlotillaClient: Sendable {
             switch step {
             case .ask(let ask):
                 let asked: KvRequest = call.request(ask, operation(ask.stamp))
-                let outcome = await stream(ask.address)?.send(asked, ask.patience) ?? .notSent
+                let outcome =
+                    await stream(ask.address)?.send(asked, ask.patience, cancelIf: call.cancelsRead) ?? .notSent
                 step = state.withLock { call.heard(outcome, &$0, now: ClientClock.now) }
             case .askMap(let until):
                 let answer = await askMap(patience: until - ClientClock.now)

@@ -29,6 +29,9 @@ final class SessionStream: StreamSpeaker {
         var sent = 0
         var bell: StreamBell?
         var rejection: Rejection?
+        /// Forwarded batches of reads, by ID. Each returns true once its client is gone.
+        var cancellable: [UInt64: @Sendable () -> Bool] = [:]
+        var nextCancellation: Duration = .zero
     }
 
     private let state = Mutex(State())
@@ -44,21 +47,29 @@ final class SessionStream: StreamSpeaker {
     var isBroken: Bool { state.withLock { $0.window.isBroken } }
 
     /// Sends the request under an id of the stream's, and waits for the answer.
-    func send(_ request: KvRequest, _ patience: Patience) async -> AskOutcome {
-        await withUnsafeContinuation { send(request, patience, for: .task($0)) }
+    func send(_ request: KvRequest, _ patience: Patience, cancelIf isAbandoned: (@Sendable () -> Bool)?) async
+        -> AskOutcome
+    {
+        await withUnsafeContinuation { send(request, patience, cancelIf: isAbandoned, for: .task($0)) }
     }
 
-    func send(_ request: KvRequest, _ patience: Patience, for waiter: Waiter) {
+    func send(
+        _ request: KvRequest, _ patience: Patience, cancelIf isAbandoned: (@Sendable () -> Bool)?, for waiter: Waiter
+    ) {
         var request = request
         let id = state.withLock { state -> UInt64? in
             guard let ticket = state.window.send(waiter, patience, now: ClientClock.now) else { return nil }
             if let alarm = ticket.alarm { set(alarm, &state) }
+            if let isAbandoned, case .batch = request.body { state.cancellable[ticket.id] = isAbandoned }
             return ticket.id
         }
         guard let id else { return waiter.tell(.notSent) }
         request.id = id
         guard outbox.push(request, bytes: request.payloadBytes) else {
-            state.withLock { $0.window.refused(id) }?.tell(.notSent)
+            state.withLock { state in
+                state.cancellable[id] = nil
+                return state.window.refused(id)
+            }?.tell(.notSent)
             return
         }
         state.withLock { $0.bell }?.ring()
@@ -70,6 +81,7 @@ final class SessionStream: StreamSpeaker {
         Self.tell(
             state.withLock { state in
                 state.alarm?.cancel()
+                state.cancellable = [:]
                 let told: [SessionWindow<Waiter>.Told] = state.window.failed()
                 guard let rejection: Rejection = state.rejection else { return told }
                 return told.map { ($0.waiter, .rejected(rejection)) }
@@ -77,6 +89,7 @@ final class SessionStream: StreamSpeaker {
     }
 
     private static let alarmsApart: Duration = .milliseconds(20)
+    private static let cancellationInterval: Duration = .milliseconds(100)
     private static let frameBytesMax = 1 << 20
 
     /// The window's one alarm. Under the lock, so that an earlier one is never replaced by a later one.
@@ -92,6 +105,7 @@ final class SessionStream: StreamSpeaker {
         Self.tell(
             state.withLock { state in
                 let (told, alarm) = state.window.time(ClientClock.now)
+                if !told.isEmpty { state.cancellable = state.cancellable.filter { state.window.isWaiting($0.key) } }
                 // Not for each of many deadlines that are near each other.
                 if let alarm { set(max(alarm, ClientClock.now + Self.alarmsApart), &state) }
                 return told
@@ -118,7 +132,26 @@ final class SessionStream: StreamSpeaker {
 
     func receive(_ message: UnsafeRawBufferPointer) throws {
         let responses = try KvFrames.responses(in: message)
-        Self.tell(state.withLock { $0.window.received(responses, now: ClientClock.now) })
+        let now = ClientClock.now
+        let (told, abandoned) = state.withLock { state in
+            if !state.cancellable.isEmpty { for response in responses { state.cancellable[response.id] = nil } }
+            return (state.window.received(responses, now: now), Self.takeAbandoned(&state, now))
+        }
+        Self.tell(told)
+        for id in abandoned where outbox.push(KvRequest(id: id, config: 0, body: .cancellation), bytes: 0) {
+            state.withLock { $0.bell }?.ring()
+        }
+    }
+
+    /// No timer is needed, because a leader sends keepalives while a batch is pending.
+    private static func takeAbandoned(_ state: inout State, _ now: Duration) -> [UInt64] {
+        guard !state.cancellable.isEmpty, now >= state.nextCancellation else { return [] }
+        state.nextCancellation = now + cancellationInterval
+        var abandoned: [UInt64] = []
+        for (id, isAbandoned) in exchange(&state.cancellable, with: [:]) {
+            if isAbandoned() { abandoned.append(id) } else { state.cancellable[id] = isAbandoned }
+        }
+        return abandoned
     }
 
     func speak(into message: inout ByteWriter) -> Bool {

@@ -10,6 +10,7 @@ package final class Caller: Sendable {
     private let deadline: UInt64?
     private let clock: @Sendable () -> UInt64
     private let isCancelled: Atomic<Bool> = Atomic(false)
+    private let parent: Caller?
 
     private let identity: Mutex<Principal>
     private let lastToken: Mutex<(token: [UInt8], mask: SessionMask, masked: [UInt8])?> = Mutex(nil)
@@ -19,7 +20,13 @@ package final class Caller: Sendable {
         clock: @escaping @Sendable () -> UInt64 = { 0 }
     ) {
         identity = Mutex(principal)
-        (self.origin, self.deadline, self.clock) = (origin, deadline, clock)
+        (self.origin, self.deadline, self.clock, parent) = (origin, deadline, clock, nil)
+    }
+
+    /// For one request of `parent`, which can be cancelled by itself.
+    package init(within parent: Caller) {
+        identity = Mutex(parent.principal)
+        (origin, deadline, clock, self.parent) = (parent.origin, parent.deadline, parent.clock, parent)
     }
 
     /// A Redis connection changes it only while it has no request in flight.
@@ -45,7 +52,7 @@ package final class Caller: Sendable {
     package var hasExpired: Bool { deadline.map { $0 <= clock() } ?? false }
 
     /// Nobody would receive a response.
-    package var isGone: Bool { isCancelled.load(ordering: .relaxed) || hasExpired }
+    package var isGone: Bool { isCancelled.load(ordering: .relaxed) || parent?.isGone ?? hasExpired }
 
     package var remainingTime: Duration? { deadline.map { .nanoseconds($0 - min($0, clock())) } }
 }

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import socket
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -10,6 +11,7 @@ from pathlib import Path
 
 from checks import check
 from harness import require, wait_for
+from managed_cluster import one_host
 from overload_checks import resident
 from redis_checks import Line
 from redis_delivery_checks import disconnect, one_group
@@ -206,3 +208,17 @@ def costly_requests_complete_without_an_election(engine):
 def bulk_commands_on_large_elements_complete_without_an_election(engine):
     with one_group(engine).up() as cluster:
         require_no_election(cluster, [bulk_sorted_set, bulk_list])
+
+
+@check(["lmdb"])
+def costly_read_stops_when_its_client_leaves_a_host(engine):
+    with one_host(engine).up() as cluster, connect(cluster.host) as line:
+        line.ask("ZADD", "z", *(word for n in range(20_000) for word in (n + 0.5, f"member{n}")))
+        for command in [("MULTI",)] + [COUNT] * 800:
+            line.ask(*command)
+        line.socket.sendall(Line.encode(("EXEC",)))
+        time.sleep(0.1)
+        # The host cannot tell this from a close, but the reply remains readable.
+        line.socket.shutdown(socket.SHUT_WR)
+        reply = line.answer()
+        require(b"the operation was cancelled" in reply, f"the leader did not stop the read: {reply}")

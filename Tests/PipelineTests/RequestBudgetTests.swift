@@ -1,3 +1,4 @@
+import FlotillaClientCore
 import FlotillaDataModel
 import FlotillaPipeline
 import FlotillaRESP
@@ -34,6 +35,19 @@ import Testing
         if isShutdown { client.scheduler.stop() } else { client.close() }
         let replies = try client.run()
         #expect(replies.count <= 2 && !replies.contains("PONG") && node.reads <= 2 && client.scheduler.isFinished)
+    }
+
+    @Test(arguments: [("", 10, false), ("", 300, true), ("|SET b 1", 300, false)] as [(String, UInt64, Bool)])
+    func aReadIsCancelledIfItsClientWaitedAndThenClosed(rest: String, silence: UInt64, isCancelled: Bool) throws {
+        (node.isLeader, node.timers) = (false, [])
+        let proxied = TestConnection(node, isProxy: true)
+        proxied.send("ZLEXCOUNT a - (last" + rest)
+        proxied.scheduler.closeInput(silentMilliseconds: silence)
+        let request = try #require(node.forwarded.first).request
+        try node.runTimers(milliseconds: 600)
+        #expect(request.isAbandoned?() == false)
+        try node.runTimers(milliseconds: 600)
+        #expect(request.isAbandoned?() == isCancelled)
     }
 
     @Test func aRunningReadStopsAtItsDeadline() throws {

@@ -416,6 +416,9 @@ package struct KvCall: Sendable {
 }
 
 extension KvCall {
+    /// `isAbandoned`, if the leader may stop the request halfway.
+    package var cancelsRead: (@Sendable () -> Bool)? { changes ? nil : isAbandoned }
+
     /// The request of one attempt. The stream assigns its ID.
     package func request(_ ask: Ask, _ body: KvRequest.Body) -> KvRequest {
         var request: KvRequest = KvRequest(id: 0, config: ask.config, cluster: ask.cluster, body: body)

@@ -82,6 +82,8 @@ package struct SessionWindow<Waiter: Sendable>: Sendable {
         return Ticket(id: id, alarm: deadline)
     }
 
+    package func isWaiting(_ id: UInt64) -> Bool { waiting[id] != nil }
+
     /// The queue had no room for the request: whoever waits for it, if he does still.
     package mutating func refused(_ id: UInt64) -> Waiter? { waiting.removeValue(forKey: id)?.waiter }
 

@@ -117,7 +117,21 @@ extension CommandScheduler {
         progressAt = now - min(now / 1_000_000, silentMilliseconds) * 1_000_000
         hasClosedPromptly = silentMilliseconds < Self.promptMillisecondsMax
         enter(isWaitingForElement ? .gone : .halfClosed)
+        if !hasClosedPromptly { cancelOverdueReads() }
     }
+
+    /// A client that has waited for a read and then closed has probably timed out, and its retries would pile up.
+    func cancelOverdueReads() {
+        guard let mailbox, replies.running > 0, blocked == nil, hasOnlyReadsLeft else { return }
+        let waited = pipeline.host.nanoseconds - progressAt
+        guard waited < Self.replyNanosecondsMax else { return caller.cancel() }
+        pipeline.host.after(milliseconds: (Self.replyNanosecondsMax - waited) / 1_000_000 + 1) {
+            mailbox.add(.readTimeout)
+        }
+    }
+
+    /// Cancelling ends a read, but it would leave the outcome of a write unknown.
+    private var hasOnlyReadsLeft: Bool { (isEnding || parked == nil && input.heldBytes == 0) && replies.onlyReads }
 
     /// No reply can be written any more. From now on, call only `drain`.
     ///
@@ -159,8 +173,7 @@ extension CommandScheduler {
             wasFull = isFull
             while let pending = nextReply(isWritable: false) { mailbox.budget.remove(pending.bytes) }
         } while wasFull && !isFull
-        // Cancelling ends a read, but it would leave the outcome of a write unknown.
-        if isEnding || parked == nil && input.heldBytes == 0, replies.onlyReads { caller.cancel() }
+        if hasOnlyReadsLeft { caller.cancel() }
         guard isFinished else { return startRound() }
         (self.mailbox, parked, input) = (nil, nil, CommandInput())
         conversation = Conversation(id: conversation.id, password: nil)

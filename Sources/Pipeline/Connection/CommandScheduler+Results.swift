@@ -35,6 +35,7 @@ extension CommandScheduler {
             case .message(let publication, let topic, let bytes):
                 pushes.charged += bytes
                 if !push(publication, for: topic) { closeReason = "its permission was revoked" }
+            case .readTimeout: cancelOverdueReads()
             case .overflow: closeReason = "it does not read its messages fast enough"
             }
         }

@@ -22,6 +22,8 @@ package final class Mailbox: ResponseSink {
         case message(Publication, Topic, bytes: Int)
         /// The subscriber has too many unread messages.
         case overflow
+        /// The timer of `cancelOverdueReads`.
+        case readTimeout
     }
 
     private static let chargedBytesMin: Int = 4 << 10

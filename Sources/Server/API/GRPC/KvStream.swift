@@ -1,6 +1,7 @@
 internal import Bytes
 internal import DequeModule
 internal import FlotillaAdmission
+internal import FlotillaClientCore
 internal import FlotillaPipeline
 internal import GRPCCore
 internal import Keyspace
@@ -32,6 +33,8 @@ final class KvStream: StreamSpeaker, ResponseSink {
         var isHeld = false
         var hasKeepaliveTimer: Bool = false
         var isKeepaliveDue: Bool = false
+        /// The callers of pending batches without a session, by ID.
+        var cancellable: [UInt64: Caller] = [:]
         var bell: StreamBell?
         /// Room for the answers that are being written.
         var room: [KvResponse] = []
@@ -62,6 +65,8 @@ final class KvStream: StreamSpeaker, ResponseSink {
     private let account: StreamAccount
     let caller: Caller
     private let state = Mutex(State())
+    /// Other clients' requests need no lock to find their caller.
+    private let hasSentBatches: Atomic<Bool> = Atomic(false)
 
     init(_ handler: any KvHandler, _ account: StreamAccount, from caller: Caller) {
         self.handler = handler
@@ -81,13 +86,14 @@ final class KvStream: StreamSpeaker, ResponseSink {
     func begin(_ bell: StreamBell) { state.withLock { $0.bell = bell } }
 
     func receive(_ message: UnsafeRawBufferPointer) throws {
-        let frame: KvFrames.Requests
+        var frame: KvFrames.Requests
         do { frame = try KvFrames.requests(in: message) } catch {
             throw RPCError(code: .invalidArgument, message: "the frame of requests can't be read: \(error)")
         }
         let lease = account.takeMessage()
         // Only Flotilla's own client sends batches, so no other client has to expect an empty frame.
         let hasBatch = frame.requests.contains { if case .batch = $0.body { true } else { false } }
+        if hasBatch { applyCancellations(in: &frame.requests) }
         let startsTimer = state.withLock { state in
             state.owed += frame.count
             state.serving += lease?.bytes ?? 0
@@ -98,6 +104,23 @@ final class KvStream: StreamSpeaker, ResponseSink {
         if !frame.unknown.isEmpty { reply.send(frame.unknown.map(KvService.unknownOperation)) }
         guard !frame.requests.isEmpty else { return }
         handler.handle(frame.requests, reply: reply)
+    }
+
+    /// Removes the cancellations from a frame, and makes its batches of reads cancellable.
+    private func applyCancellations(in requests: inout [KvRequest]) {
+        hasSentBatches.store(true, ordering: .relaxed)
+        state.withLock { state in
+            requests.removeAll { request in
+                guard case .batch(_, nil) = request.body else { return false }
+                let isCancellation = request.body == .cancellation
+                if isCancellation {
+                    state.cancellable[request.id]?.cancel()
+                } else {
+                    state.cancellable[request.id] = Caller(within: caller)
+                }
+                return isCancellation
+            }
+        }
     }
 
     /// While requests are pending on a leader, sends empty frames, so that the client does not repeat a slow request.
@@ -133,6 +156,7 @@ final class KvStream: StreamSpeaker, ResponseSink {
 
     func send(_ response: KvResponse) {
         let bell = state.withLock { state -> StreamBell? in
+            if !state.cancellable.isEmpty { state.cancellable[response.id] = nil }
             guard !state.isAbandoned else { return nil }
             state.bytes += response.payloadBytes
             state.answers.append(response)
@@ -150,7 +174,9 @@ final class KvStream: StreamSpeaker, ResponseSink {
         state.withLock { $0.bytes >= KvService.outstandingBytesMax } || account.isFull
     }
 
-    func caller(of id: UInt64) -> Caller { caller }
+    func caller(of id: UInt64) -> Caller {
+        hasSentBatches.load(ordering: .relaxed) ? state.withLock { $0.cancellable[id] } ?? caller : caller
+    }
 
     private func tell(_ state: inout State) {
         let known = state.bytes / Self.step * Self.step
@@ -220,7 +246,7 @@ final class KvStream: StreamSpeaker, ResponseSink {
         }
 
         func send(_ response: KvResponse) { stream.send(response) }
-        func caller(of id: UInt64) -> Caller { stream.caller }
+        func caller(of id: UInt64) -> Caller { stream.caller(of: id) }
         func isFull(for id: UInt64) -> Bool { stream.isFull(for: id) }
     }
 }
