@@ -12,19 +12,21 @@ import Testing
         func key() -> [UInt8] {
             [UInt8](repeating: 7, count: commonBytes) + (0..<draw(12)).map { _ in [0, 1, 255][draw(3)] }
         }
-        var (map, model) = (RowMap<Int>(), [[UInt8]: Int]())
+        var (map, model) = (RowMap<Int?>(), [[UInt8]: Int?]())
         for writes in [1, 7, 1, 16, 17, 600, 3, 40, 600] {
+            if writes % 2 == 1 { map.reserve(3 * writes) }
             for value in 0..<writes {
                 let (written, read) = (key(), key())
                 #expect(map.set(written, value) == model.updateValue(value, forKey: written))
                 #expect(map[read] == model[read])
             }
-            #expect(Dictionary(uniqueKeysWithValues: map.rows.map { ($0.key, $0.value) }) == model)
+            var copy = map
+            #expect(Dictionary(uniqueKeysWithValues: copy.takeRows().map { ($0.key, $0.value) }) == model)
             let (sorted, lower) = (model.keys.sorted { $0.lexicographicallyPrecedes($1) }, key())
+            if writes == 16 || writes == 40 { #expect(map.positions(from: [], to: nil).map(map.key) == sorted) }
             #expect(Array(map.keys(from: [], to: nil)) == sorted)
             #expect(Array(map.keys(from: [], to: lower) + map.keys(from: lower, to: nil)) == sorted)
             #expect(map.keys(from: lower, to: nil).allSatisfy { !$0.lexicographicallyPrecedes(lower) })
-            #expect(map.rows.map(\.key) == sorted)
         }
     }
 }

@@ -15,9 +15,9 @@ class Container {
     let elements: ElementRows
     private let expiry: UInt64?
     /// Empty until the first write.
-    private(set) var prefix: [UInt8]
-    var count: Int = 0
-    var isChanged: Bool = false
+    @exclusivity(unchecked) private(set) var prefix: [UInt8]
+    @exclusivity(unchecked) var count: Int = 0
+    @exclusivity(unchecked) var isChanged: Bool = false
     /// Whether the key existed before the command.
     var existed: Bool = false
 

@@ -9,7 +9,7 @@ final class ElementRows {
 
     private let source: any RowSource
     let budget: RequestBudget
-    private var writes: RowMap<[UInt8]?> = RowMap()
+    @exclusivity(unchecked) private var writes: RowMap<[UInt8]?> = RowMap()
     private var created: [[UInt8]] = []
     /// The IDs of the created collections are consecutive.
     private var firstCreatedID: UInt64 = 0
@@ -17,7 +17,8 @@ final class ElementRows {
     /// The prefixes of the collections that `RowView` maintains at the end of the transaction, with their new members.
     var dueForMaintenance: [[UInt8]: Int] = [:]
     /// All writes, and those since the last scan, which the next one must sort in.
-    private var (writeCount, unsortedCount): (Int, Int) = (0, 0)
+    @exclusivity(unchecked) private var writeCount: Int = 0
+    @exclusivity(unchecked) private var unsortedCount: Int = 0
 
     init(_ source: any RowSource, _ budget: RequestBudget) { (self.source, self.budget) = (source, budget) }
 
@@ -25,6 +26,9 @@ final class ElementRows {
 
     /// Accounts for an element that stays in memory.
     func retain(_ bytes: Int) throws { try budget.charge(memory: bytes) }
+
+    /// Makes space for so many more writes.
+    func reserve(_ count: Int) { writes.reserve(count) }
 
     func get(_ key: [UInt8]) throws -> [UInt8]? {
         let value: [UInt8]? =
@@ -60,17 +64,19 @@ final class ElementRows {
         let stored: RowScan =
             isCreated(lower) && upper.starts(with: lower.prefix(9))
             ? { nil } : try source.rows(from: lower, to: upper, reverse: reverse, keysOnly: keysOnly)
-        let written = writes.keys(from: lower, to: upper)
+        let written = writes.positions(from: lower, to: upper)
         guard !written.isEmpty else { return stored }
         let charged: RowScan = { [budget] in
             guard let row = try stored() else { return nil }
             try budget.charge(merged: row.key.count + (keysOnly ? 0 : row.value.count))
             return row
         }
-        return overlay(written, on: charged, reverse: reverse) { key in
+        return overlay(written, on: charged, reverse: reverse) { position in
+            self.writes.key(at: position)
+        } value: { position in
             // Skipping the transaction's own deletes is work too.
             self.budget.work += 4 * RequestBudget.rowOverhead
-            return self.writes[key] ?? nil
+            return self.writes.value(at: position)
         }
     }
 
@@ -99,7 +105,7 @@ final class ElementRows {
     /// Schedules the removal of all rows with a prefix, which must not be used again.
     func discard(_ prefix: [UInt8]) { writes.set(KeyRows.key(KeyRows.garbage, prefix), prefix) }
 
-    /// Discards the created and replaced collections that are not `live`, and returns all writes.
+    /// Discards the created and replaced collections that are not `live`, and hands over all writes.
     func finish(replaced: [[UInt8]], live: () -> Set<[UInt8]>) throws -> [(key: [UInt8], value: [UInt8]?)] {
         if !replaced.isEmpty || !created.isEmpty {
             let kept: Set<[UInt8]> = live().union(emptied)
@@ -111,7 +117,7 @@ final class ElementRows {
                 }
             }
         }
-        return writes.rows
+        return writes.takeRows()
     }
 
     private func fewKeys(at prefix: [UInt8]) throws -> [[UInt8]]? {

@@ -26,17 +26,17 @@ public final class RequestBudget {
     let allowsBulk: Bool
     private let chargesMerges: Bool
     let maintainsCollections: Bool
-    private var isMaintaining: Bool = false
+    @exclusivity(unchecked) private var isMaintaining: Bool = false
     private let interruption: Interruption?
-    private var interruptedAt: Int = 0
+    @exclusivity(unchecked) private var interruptedAt: Int = 0
     /// Bytes of records that were loaded or written. They stay in memory.
     var recordBytes: Int = 0
     /// Bytes of elements that were scanned or written.
-    var work: Int = 0
+    @exclusivity(unchecked) var work: Int = 0
     /// Bytes of elements that were loaded or written.
-    private var memory: Int = 0
+    @exclusivity(unchecked) private var memory: Int = 0
     /// Bytes of stored elements that scans have merged with the transaction's writes, which may hide them.
-    private var merged: Int = 0
+    @exclusivity(unchecked) private var merged: Int = 0
     /// Bytes that `maintaining` has read or written.
     private var maintenance: Int = 0
 

@@ -59,6 +59,7 @@ struct SetAlgebra {
             ) { call in
                 let (key, members): ([UInt8], [[UInt8]]) = (try call.next(), try members(call))
                 let target: SetValue = try call.replace(key)
+                target.elements.reserve(members.count + 1)
                 for member in members { try target.insertAbsent(member) }
                 return .integer(members.count)
             },

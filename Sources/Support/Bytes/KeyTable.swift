@@ -16,11 +16,11 @@
 
     /// Adds a key unless it is present.
     @usableFromInline package mutating func insert(_ key: [UInt8]) -> (position: Int, isNew: Bool) {
-        if keys.count < Self.unhashedKeysMax {
+        if slots.isEmpty, keys.count < Self.unhashedKeysMax {
             if let position = position(of: key) { return (position, false) }
             keys.reserveCapacity(Self.unhashedKeysMax)
         } else {
-            if 2 * keys.count >= slots.count { grow() }
+            if 4 * keys.count >= 3 * slots.count { resize(for: 2 * keys.count) }
             let hash = Self.hash(key)
             let (slot, position) = probe(key, hash: hash)
             if let position { return (position, false) }
@@ -28,6 +28,19 @@
         }
         keys.append(key)
         return (keys.count - 1, true)
+    }
+
+    /// Makes space for so many more keys.
+    @usableFromInline package mutating func reserve(_ count: Int) {
+        let total = keys.count + count
+        keys.reserveCapacity(total)
+        if total > Self.unhashedKeysMax, 4 * total >= 3 * slots.count { resize(for: total) }
+    }
+
+    /// Empties the table.
+    @usableFromInline mutating func takeKeys() -> [[UInt8]] {
+        slots = []
+        return exchange(&keys, with: [])
     }
 
     /// Clients choose the keys, so the hash has a random seed. It affects no result.
@@ -48,9 +61,9 @@
         return (slot, nil)
     }
 
-    private mutating func grow() {
+    private mutating func resize(for count: Int) {
         let old = slots.isEmpty ? keys.indices.map { Self.hash(keys[$0]) << 32 | UInt64($0 + 1) } : slots
-        slots = [UInt64](repeating: 0, count: 4 * old.count)
+        slots = [UInt64](repeating: 0, count: 1 << (Int.bitWidth - (count * 4 / 3).leadingZeroBitCount))
         for entry in old where entry != 0 {
             var slot = Int(entry >> 32) & (slots.count - 1)
             while slots[slot] != 0 { slot = (slot + 1) & (slots.count - 1) }
@@ -74,6 +87,31 @@ extension KeyTable {
         var entries = positions.map { SortEntry(number($0), $0) }
         entries.withUnsafeMutableBufferPointer { sort($0, nextOffset: 0) }
         return entries.map { $0.position }
+    }
+
+    /// Adds the newer keys to sorted positions. Returns their positions, and the former index that each one precedes.
+    @discardableResult
+    @usableFromInline func extend(_ order: inout [Int]) -> (added: [Int], places: [Int]) {
+        guard order.count < keys.count else { return ([], []) }
+        let added = sorted(order.count..<keys.count)
+        let places = order.isEmpty ? added.map { _ in 0 } : added.map { index(of: keys[$0], in: order) }
+        order.insert(added, before: places)
+        return (added, places)
+    }
+
+    /// The part of sorted positions whose keys lie in `lower..<upper`.
+    @usableFromInline func range(from lower: [UInt8], to upper: [UInt8]?, in order: [Int]) -> Range<Int> {
+        let start = index(of: lower, in: order)
+        return start..<max(start, upper.map { index(of: $0, in: order) } ?? order.count)
+    }
+
+    private func index(of key: [UInt8], in order: [Int]) -> Int {
+        var (low, high) = (0, order.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if compareBytes(keys[order[middle]], key) < 0 { low = middle + 1 } else { high = middle }
+        }
+        return low
     }
 
     private func sort(_ buffer: UnsafeMutableBufferPointer<SortEntry>, nextOffset offset: Int) {
@@ -103,6 +141,25 @@ extension KeyTable {
                 return bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self).bigEndian
             }
             return (offset..<offset + 8).reduce(0) { $0 << 8 | ($1 < bytes.count ? UInt64(bytes[$1]) : 0) }
+        }
+    }
+}
+
+extension Array {
+    /// Inserts each element before its index. The indexes ascend, and refer to the array as it was.
+    @inlinable mutating func insert(_ elements: [Element], before places: [Int]) {
+        guard !isEmpty else { return self = elements }
+        guard elements.count > 16 else {
+            for offset in elements.indices { insert(elements[offset], at: places[offset] + offset) }
+            return
+        }
+        // It works from the end, so that each older element moves once.
+        var end = count
+        self += elements
+        for (offset, place) in places.enumerated().reversed() {
+            for index in (place..<end).reversed() { swapAt(index, index + offset + 1) }
+            self[place + offset] = elements[offset]
+            end = place
         }
     }
 }

@@ -3,7 +3,10 @@
     @usableFromInline var table: KeyTable = KeyTable()
     /// By the positions of their keys in `table`.
     @usableFromInline var values: [Value] = []
-    @usableFromInline var order: KeyOrder = KeyOrder()
+    /// The positions of the keys that existed at the last scan, in key order.
+    @usableFromInline var order: [Int] = []
+    /// The keys of `order`. Only `keys(from:to:)` maintains them.
+    @usableFromInline var sortedKeys: [[UInt8]] = []
 
     @inlinable package init() {}
 
@@ -19,72 +22,44 @@
         return nil
     }
 
-    /// In no particular order, but the same in every process.
-    @inlinable package var rows: [(key: [UInt8], value: Value)] {
-        let (keys, sorted) = (table.keys, order.positions)
-        return values.indices.map { index in
-            let position = index < sorted.count ? sorted[index] : index
-            return (keys[position], values[position])
+    @inlinable package func key(at position: Int) -> [UInt8] { table.keys[position] }
+    @inlinable package func value(at position: Int) -> Value { values[position] }
+
+    /// Makes space for so many more rows.
+    @inlinable package mutating func reserve(_ count: Int) {
+        // Many small reservations would defeat the doubling of the arrays.
+        guard count > values.count else { return }
+        table.reserve(count)
+        values.reserveCapacity(values.count + count)
+    }
+
+    /// Removes and returns all rows, in no particular order, but the same in every process.
+    ///
+    /// It moves them, because counting references would miss the cache for each one.
+    @inlinable package mutating func takeRows<Wrapped>() -> [(key: [UInt8], value: Wrapped?)] where Value == Wrapped? {
+        var keys = table.takeKeys()
+        var rows: [(key: [UInt8], value: Wrapped?)] = []
+        rows.reserveCapacity(keys.count)
+        for index in keys.indices {
+            let position = index < order.count ? order[index] : index
+            rows.append((exchange(&keys[position], with: []), values[position].take()))
         }
+        self = RowMap()
+        return rows
+    }
+
+    /// The positions of the keys of `lower..<upper`, in key order. A key keeps its position.
+    @inlinable package mutating func positions(from lower: [UInt8], to upper: [UInt8]?) -> ArraySlice<Int> {
+        table.extend(&order)
+        return order[table.range(from: lower, to: upper, in: order)]
     }
 
     /// The keys of `lower..<upper`, in order.
     @inlinable package mutating func keys(from lower: [UInt8], to upper: [UInt8]?) -> ArraySlice<[UInt8]> {
-        order.keys(of: table, from: lower, to: upper)
-    }
-}
-
-/// The sorted keys that a `KeyTable` had at its last scan.
-@usableFromInline struct KeyOrder {
-    /// More new keys are merged instead of being inserted one by one.
-    private static let insertedKeysMax: Int = 16
-
-    private var keys: [[UInt8]] = []
-    /// The position of each key in the table.
-    @usableFromInline private(set) var positions: [Int] = []
-
-    @usableFromInline init() {}
-
-    @usableFromInline mutating func keys(of table: KeyTable, from lower: [UInt8], to upper: [UInt8]?)
-        -> ArraySlice<[UInt8]>
-    {
-        let added = keys.count..<table.keys.count
-        if added.count > Self.insertedKeysMax {
-            merge(table.sorted(added), of: table)
-        } else {
-            for position in added {
-                let index = index(of: table.keys[position])
-                keys.insert(table.keys[position], at: index)
-                positions.insert(position, at: index)
-            }
-        }
-        let start = index(of: lower)
-        return keys[start..<max(start, upper.map(index) ?? keys.count)]
-    }
-
-    /// Works from the end, so that each older key moves once.
-    private mutating func merge(_ added: [Int], of table: KeyTable) {
-        let places = added.map { index(of: table.keys[$0]) }
-        var end = keys.count
-        keys += repeatElement([], count: added.count)
-        positions += added
-        for (offset, place) in places.enumerated().reversed() {
-            for index in (place..<end).reversed() {
-                keys.swapAt(index, index + offset + 1)
-                positions[index + offset + 1] = positions[index]
-            }
-            (keys[place + offset], positions[place + offset]) = (table.keys[added[offset]], added[offset])
-            end = place
-        }
-    }
-
-    private func index(of key: [UInt8]) -> Int {
-        var (low, high) = (0, keys.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if compareBytes(keys[middle], key) < 0 { low = middle + 1 } else { high = middle }
-        }
-        return low
+        if sortedKeys.count < order.count { sortedKeys = order.map(key) }
+        let (added, places) = table.extend(&order)
+        sortedKeys.insert(added.map(key), before: places)
+        return sortedKeys[table.range(from: lower, to: upper, in: order)]
     }
 }
 
@@ -100,8 +75,16 @@
     _ written: ArraySlice<[UInt8]>, on stored: @escaping RowIterator<Failure>, reverse: Bool,
     value: @escaping ([UInt8]) -> [UInt8]?
 ) -> RowIterator<Failure> {
+    overlay(written, on: stored, reverse: reverse, key: { $0 }, value: value)
+}
+
+/// The same for writes that are identified by something other than their keys.
+@inlinable package func overlay<Write, Failure: Error>(
+    _ written: ArraySlice<Write>, on stored: @escaping RowIterator<Failure>, reverse: Bool,
+    key keyOf: @escaping (Write) -> [UInt8], value: @escaping (Write) -> [UInt8]?
+) -> RowIterator<Failure> {
     guard !written.isEmpty else { return stored }
-    var pending: ArraySlice<[UInt8]> = written
+    var pending = written
     var next: (key: [UInt8], value: [UInt8])?
     var isExhausted: Bool = false
     return { () throws(Failure) in
@@ -110,7 +93,8 @@
                 next = try stored()
                 isExhausted = next == nil
             }
-            guard let key = reverse ? pending.last : pending.first else { return next.take() }
+            guard let write = reverse ? pending.last : pending.first else { return next.take() }
+            let key = keyOf(write)
             if let other = next?.key {
                 if other == key {
                     next = nil
@@ -119,7 +103,7 @@
                 }
             }
             pending = reverse ? pending.dropLast() : pending.dropFirst()
-            if let found = value(key) { return (key, found) }
+            if let found = value(write) { return (key, found) }
         }
     }
 }

@@ -147,6 +147,8 @@ final class SortedSetValue: MemberTable {
 
     /// Adds distinct members to an empty set, with the same rows and charges as `updateScore` for each.
     func fill(with members: [ScoredMember]) throws {
+        // The rank counts take about one row per 4,000 members.
+        elements.reserve(2 * members.count + members.count / 1_000 + 2)
         var (first, last) = ([UInt8](), [UInt8]())
         for entry in members {
             try insertAbsent(entry.member, score: entry.score)
