@@ -14,13 +14,22 @@ struct RedisRequest {
         (self.name, self.data, self.options) = (name, data, options)
     }
 
-    fileprivate func encode(to buffer: inout ByteBuffer) {
-        func write(_ word: some Collection<UInt8>) {
-            buffer.writeString("$\(word.count)\r\n")
-            buffer.writeBytes(word)
-            buffer.writeStaticString("\r\n")
+    fileprivate func encode(to bytes: inout [UInt8]) {
+        func endLine() {
+            bytes.append(UInt8(ascii: "\r"))
+            bytes.append(UInt8(ascii: "\n"))
         }
-        buffer.writeString("*\(name.count + data.count + options.count)\r\n")
+        func header(_ kind: Unicode.Scalar, count: Int) {
+            bytes.append(UInt8(ascii: kind))
+            for digit in String(count).utf8 { bytes.append(digit) }
+            endLine()
+        }
+        func write(_ word: some Collection<UInt8>) {
+            header("$", count: word.count)
+            bytes += word
+            endLine()
+        }
+        header("*", count: name.count + data.count + options.count)
         for word in name { write(word.utf8) }
         for word in data { write(word) }
         for word in options { write(word.utf8) }
@@ -62,8 +71,9 @@ final class RedisConnection {
     /// Returns one reply per request, or `nil` for a reply that did not fit into `bytesMax` with the earlier ones.
     func send(_ requests: some Collection<RedisRequest>, bytesMax: Int) async throws -> [Reply?] {
         guard !requests.isEmpty else { return [] }
-        var buffer = ByteBuffer()
-        for request in requests { request.encode(to: &buffer) }
+        var bytes = [UInt8]()
+        for request in requests { request.encode(to: &bytes) }
+        let buffer = ByteBuffer(bytes: bytes)
         return try await channel.eventLoop.flatSubmit { [channel, handler, buffer, count = requests.count] in
             handler.value.send(buffer, on: channel, ReplyDecoder(expecting: count, bytesMax: bytesMax))
         }.get()
