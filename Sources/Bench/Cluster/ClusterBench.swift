@@ -282,16 +282,21 @@ func cpuMicroseconds(_ pids: [Int32]) -> Int? {
     return ticks.count == pids.count ? ticks.reduce(0, +) * 1_000_000 / sysconf(Int32(_SC_CLK_TCK)) : nil
 }
 
-/// The processes that run nodes on this machine: children of this program's name with a `serve` verb.
+/// The processes on this machine that serve one of the addresses, and the hosts that have started them.
 public func findServerPIDs(_ addresses: Set<String>) -> [Int32] {
+    func arguments(of pid: Int32) -> [String] {
+        let data = FileManager.default.contents(atPath: "/proc/\(pid)/cmdline") ?? Data()
+        return String(decoding: data, as: UTF8.self).split(separator: "\0").map(String.init)
+    }
     let names = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
-    return names.compactMap { Int32($0) }.filter { pid in
-        guard let data = FileManager.default.contents(atPath: "/proc/\(pid)/cmdline") else { return false }
-        let words = String(decoding: data, as: UTF8.self).split(separator: "\0").map(String.init)
+    let replicas = names.compactMap { Int32($0) }.filter { pid in
+        let words = arguments(of: pid)
         let serves = words.contains("serve") || words.first.map { $0.hasSuffix("server") } == true
         return serves
             && words.contains { word in
                 word.split(whereSeparator: { $0 == "," || $0 == "=" }).contains { addresses.contains(String($0)) }
             }
     }
+    let parents = Set(replicas.compactMap { ProcessStat($0)?.parent })
+    return replicas + parents.filter { arguments(of: $0).dropFirst().first == "start" }.sorted()
 }

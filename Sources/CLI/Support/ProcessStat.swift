@@ -9,7 +9,7 @@ package struct ProcessStat: Sendable {
     package let ticks: Int
     /// The CPU time of the descendants that have exited.
     package let exitedTicks: Int
-    private let parent: Int32
+    package let parent: Int32
 
     /// Returns `nil` if the process is gone.
     package init?(_ id: Int32) {
