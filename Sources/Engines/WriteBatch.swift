@@ -45,6 +45,9 @@ public struct WriteBatch: Sendable {
     /// batch, or one before it, makes durable.
     public var mayLag = false
 
+    /// A buffer up to this size is reused. Faulting in a new one costs more than filling it.
+    static let keptBytesMax: Int = 8 << 20
+
     public init() {}
 
     public var isEmpty: Bool { operations.isEmpty }
@@ -140,7 +143,7 @@ public struct WriteBatch: Sendable {
     /// Empties it for the next writes, with its room, unless that is unusually large.
     package mutating func recycle() {
         operations.recycle()
-        bytes.recycle(bytesMax: 256 << 10)
+        bytes.recycle(bytesMax: Self.keptBytesMax)
     }
 
     /// Shows the value of the operation that was added last, which is a put.

@@ -3,8 +3,6 @@
 
     /// A RocksDB write batch that keeps its memory between writes, so that filling it copies each value once.
     struct RocksDBBatch: ~Copyable {
-        /// A larger buffer is freed after its write.
-        private static let keptBytesMax: Int = 16 << 20
         /// Above every key.
         private static let end: [UInt8] = [UInt8](repeating: 0xff, count: EngineLimits.keyBytesMax + 1)
 
@@ -20,7 +18,7 @@
             let raw = raw.value
             defer {
                 rocksdb_writebatch_clear(raw)
-                if batch.byteCount > Self.keptBytesMax {
+                if batch.byteCount > WriteBatch.keptBytesMax {
                     rocksdb_writebatch_destroy(raw)
                     self.raw = UnsafeSendable(rocksMade(rocksdb_writebatch_create()))
                 }
