@@ -130,6 +130,7 @@ import Wire
         if Int.random(in: 0..<8, using: &random) == 0 {
             request.body = .batch([0] + random.bytes(), random.maybe(stamp))
         }
+        (request.forward, request.followerRead) = (.random(using: &random), .random(using: &random))
         return request
     }
 

@@ -167,7 +167,8 @@ public struct Conversation: Sendable {
 
     /// Of what it keeps until a transaction is carried out.
     public var heldBytes: Int {
-        (transaction?.bytes ?? 0) + subscriptions.heldBytes + Transaction([], guards: guards).payloadBytes
+        (transaction?.bytes ?? 0) + subscriptions.heldBytes
+            + (guards.isEmpty ? 0 : Transaction([], guards: guards).payloadBytes)
     }
 
     /// - Parameter words: the command's name and arguments; at least the name.

@@ -132,7 +132,7 @@ extension KvRequest {
         var found: (number: UInt64, fields: PlainFields)?
         var batch: [UInt8]?
         var user: String?
-        var allowsFollower: Bool = false
+        var (forwards, allowsFollower) = (false, false)
         var reader = ProtobufReader(bytes)
         do throws(CodingError) {
             while let field = try reader.next() {
@@ -144,6 +144,7 @@ extension KvRequest {
                 case (5, .varint): stamp.lowestUnanswered = try reader.varint()
                 case (6, .varint): config = try reader.varint()
                 case (7, .fixed64): cluster = try reader.fixed64()
+                case (8, .varint): forwards = try reader.varint() != 0
                 case (9, .varint): allowsFollower = try reader.varint() != 0
                 case (30, .bytes):
                     user = String(validating: try reader.blob(), as: UTF8.self)
@@ -167,7 +168,7 @@ extension KvRequest {
         if let batch {
             guard found == nil else { return nil }
             self.init(id: id, config: config, cluster: cluster, body: .batch(batch, stamp.token.isEmpty ? nil : stamp))
-            (onBehalfOf, followerRead) = (user, allowsFollower)
+            (onBehalfOf, forward, followerRead) = (user, forwards, allowsFollower)
             return
         }
         guard let found else { return nil }
@@ -177,7 +178,7 @@ extension KvRequest {
         case 10:
             guard fields.second == nil, fields.third == nil else { return nil }
             self.init(id: id, config: config, cluster: cluster, .get(key: key))
-            (onBehalfOf, followerRead) = (user, allowsFollower)
+            (onBehalfOf, forward, followerRead) = (user, forwards, allowsFollower)
             return
         case 11: write = .put(value: fields.second ?? [])
         case 12: write = .append(value: fields.second ?? [])
@@ -187,7 +188,7 @@ extension KvRequest {
         guard found.number == 14 || fields.third == nil, found.number != 13 || fields.second == nil else { return nil }
         let operation = Operation.write(key: key, write, stamp.token.isEmpty ? nil : stamp)
         self.init(id: id, config: config, cluster: cluster, operation)
-        (onBehalfOf, followerRead) = (user, allowsFollower)
+        (onBehalfOf, forward, followerRead) = (user, forwards, allowsFollower)
     }
 
     fileprivate func write(to message: inout ByteWriter) {
