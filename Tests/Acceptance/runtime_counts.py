@@ -8,6 +8,7 @@ PROGRAM is `flotilla-counted` (scripts/lib/swift-build says where it is); Benchm
 import bisect
 import collections
 import contextlib
+import functools
 import json
 import os
 import re
@@ -49,14 +50,18 @@ class Counted:
         self.offsets = [int(address, 16) - start for address, _, _ in rows]
         self.symbols = [name for _, _, name in rows]
 
+    @functools.cache
+    def owner(self, *callers: int) -> str:
+        # A return address is behind its call, and may be the next function's first.
+        symbols = [self.symbols[bisect.bisect_right(self.offsets, caller - 1) - 1] for caller in callers if caller]
+        return next(filter(module, symbols), symbols[-1])
+
     def of(self, process):
         counts = collections.Counter()
         with open(os.path.join(self.cluster.path, str(process.pid)), "rb") as file:
             for _, kind, count, *callers in ROW.iter_unpack(file.read()):
                 if count and callers[0]:
-                    # A return address is behind its call, and may be the next function's first.
-                    symbols = [self.symbols[bisect.bisect_right(self.offsets, caller - 1) - 1] for caller in callers if caller]
-                    counts[KINDS[kind], next(filter(module, symbols), symbols[-1])] += count
+                    counts[KINDS[kind], self.owner(*callers)] += count
         return counts
 
     def of_nodes(self):
