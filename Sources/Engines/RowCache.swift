@@ -55,11 +55,13 @@ package struct RowCache: Sendable {
     package private(set) var written: UInt64 = 0
     package private(set) var bytes: Int = 0
 
-    /// - Parameter bytesMax: of rows. The table takes up to an eighth as much again.
-    package init(bytesMax: Int, seed: UInt64) {
+    /// - Parameters:
+    ///   - bytesMax: of rows. The table takes up to an eighth as much again.
+    ///   - setsMin: a write blocks its whole set, so even a few hot keys need many sets.
+    package init(bytesMax: Int, seed: UInt64, setsMin: Int = 8_192) {
         (self.bytesMax, self.seed) = (bytesMax, seed)
         let wanted = max(1, bytesMax / 200 / Self.ways)
-        let doublings = max(0, Int.bitWidth - wanted.leadingZeroBitCount - 5)
+        let doublings = max(0, Int.bitWidth - 1 - (wanted / setsMin).leadingZeroBitCount)
         base = wanted >> doublings
         setsMax = base << doublings
     }

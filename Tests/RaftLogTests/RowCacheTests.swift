@@ -11,7 +11,7 @@ import Testing
         var random = SplitMix64(seed: seed)
         func draw(_ count: Int) -> Int { Int.random(in: 0..<count, using: &random) }
         let bytesMax = [500, 4_000, 100_000, 1 << 20][Int(seed % 4)]
-        var cache = RowCache(bytesMax: bytesMax, seed: seed)
+        var cache = RowCache(bytesMax: bytesMax, seed: seed, setsMin: 16)
         // Row n is key n / 2 of family n % 2.
         var engine = [[UInt8]?](repeating: nil, count: seed % 4 == 3 ? 500 : 24)
         var (next, phase) = (engine, 0)
@@ -71,13 +71,23 @@ import Testing
     }
 
     @Test func rowsSurviveGrowthButNotClearing() {
-        var cache = RowCache(bytesMax: 4 << 20, seed: 1)
+        var cache = RowCache(bytesMax: 4 << 20, seed: 1, setsMin: 16)
         let keys = (0..<8_000).map { Array("\($0)".utf8) }
         for key in keys { cache.keep(FamilyID(1), key, key, asOf: 0) }
         #expect(keys.count { cache.find(FamilyID(1), $0, asOf: 0) == $0 } > 7_950)
         cache.removeAll()
         for key in keys.prefix(100) { cache.keep(FamilyID(1), key, [], asOf: 0) }
         #expect(keys.compactMap { cache.find(FamilyID(1), $0, asOf: 0) } == Array(repeating: [], count: 100))
+    }
+
+    @Test func aWriteInProgressBlocksFewOtherRows() {
+        var (cache, batch) = (RowCache(bytesMax: 1 << 30, seed: 1), WriteBatch())
+        for key in UInt8(0)..<100 {
+            cache.keep(FamilyID(1), [key], [], asOf: 0)
+            batch.put(FamilyID(2), key: [key], value: [])
+        }
+        cache.beginWrite(batch, but: FamilyID(9))
+        #expect((UInt8(0)..<100).count { cache.find(FamilyID(1), [$0], asOf: 0) != nil } > 95)
     }
 
     @Test(arguments: Plant.allCases) func aStaleRowIsFound(plant: Plant) { #expect(run(2, plant).wrong > 0) }
