@@ -13,14 +13,30 @@ struct ProtobufReader {
     init(_ bytes: UnsafeRawBufferPointer) { self.bytes = bytes }
 
     private static let malformed = CodingError("message")
+    private static let groupStart: UInt64 = 3
+    private static let groupDepthMax: Int = 100
 
     /// The next field's tag; `nil` at the end.
     mutating func next() throws(CodingError) -> Field? {
-        guard position < bytes.count else { return nil }
-        let tag = try varint()
-        // Groups are of proto2.
-        guard let type = ByteWriter.WireType(rawValue: tag & 7), tag >> 3 > 0 else { throw Self.malformed }
+        while position < bytes.count {
+            let tag = try varint()
+            guard tag & 7 == Self.groupStart else { return try Self.field(tag) }
+            try skipGroup(tag, depth: 0)
+        }
+        return nil
+    }
+
+    private static func field(_ tag: UInt64) throws(CodingError) -> Field {
+        guard let type = ByteWriter.WireType(rawValue: tag & 7), tag >> 3 > 0 else { throw malformed }
         return Field(number: tag >> 3, type: type)
+    }
+
+    /// No message has a proto2 group, so it is an unknown field. The tag that ends it is its own plus 1.
+    private mutating func skipGroup(_ start: UInt64, depth: Int) throws(CodingError) {
+        guard start >> 3 > 0, depth < Self.groupDepthMax else { throw Self.malformed }
+        while case let tag = try varint(), tag != start + 1 {
+            if tag & 7 == Self.groupStart { try skipGroup(tag, depth: depth + 1) } else { try skip(Self.field(tag)) }
+        }
     }
 
     mutating func varint() throws(CodingError) -> UInt64 {
