@@ -50,6 +50,16 @@ import Testing
         #expect(request.isAbandoned?() == isCancelled)
     }
 
+    @Test func aHalfClosedClientThatGetsRepliesKeepsItsReads() throws {
+        node.timers = []
+        client.send(counts)
+        node.advance(milliseconds: 2_000)
+        for _ in 0..<4 { try node.step() }
+        client.scheduler.closeInput(silentMilliseconds: 2_000)
+        try node.runTimers(milliseconds: 2_000)
+        #expect(try client.run() == Array(repeating: "3000", count: 100))
+    }
+
     @Test func aRunningReadStopsAtItsDeadline() throws {
         let read = TypedCommand(try #require(CommandSpec.named("zlexcount")), ["a", "-", "(last"].map(bytes))
         let caller = Caller(origin: .unknown, deadline: node.nanoseconds + 5) { [node] in

@@ -60,6 +60,7 @@ extension CommandScheduler {
     }
 
     private func noteProgress() {
+        mayHaveTimedOut = false
         let now = pipeline.host.nanoseconds
         guard now - exchange(&progressAt, with: now) >= Self.replyNanosecondsMax, presence != .reading else { return }
         hasClosedPromptly = false
@@ -117,17 +118,17 @@ extension CommandScheduler {
         progressAt = now - min(now / 1_000_000, silentMilliseconds) * 1_000_000
         hasClosedPromptly = silentMilliseconds < Self.promptMillisecondsMax
         enter(isWaitingForElement ? .gone : .halfClosed)
-        if !hasClosedPromptly { cancelOverdueReads() }
+        if !hasClosedPromptly { scheduleReadTimeout(now: now) }
     }
 
     /// A client that has waited for a read and then closed has probably timed out, and its retries would pile up.
-    func cancelOverdueReads() {
-        guard let mailbox, replies.running > 0, blocked == nil, hasOnlyReadsLeft else { return }
-        let waited = pipeline.host.nanoseconds - progressAt
-        guard waited < Self.replyNanosecondsMax else { return caller.cancel() }
-        pipeline.host.after(milliseconds: (Self.replyNanosecondsMax - waited) / 1_000_000 + 1) {
-            mailbox.add(.readTimeout)
-        }
+    /// If a reply is written in time, a closed socket resets the connection, and no guess is needed.
+    private func scheduleReadTimeout(now: UInt64) {
+        guard let mailbox, replies.running > 0, !hasReply, !queue.canStartRound, blocked == nil, hasOnlyReadsLeft
+        else { return }
+        mayHaveTimedOut = true
+        let remaining = Self.replyNanosecondsMax - min(Self.replyNanosecondsMax, now - min(now, startedAt))
+        pipeline.host.after(milliseconds: remaining / 1_000_000) { mailbox.add(.readTimeout) }
     }
 
     /// Cancelling ends a read, but it would leave the outcome of a write unknown.

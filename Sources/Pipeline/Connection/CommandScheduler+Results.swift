@@ -35,7 +35,7 @@ extension CommandScheduler {
             case .message(let publication, let topic, let bytes):
                 pushes.charged += bytes
                 if !push(publication, for: topic) { closeReason = "its permission was revoked" }
-            case .readTimeout: cancelOverdueReads()
+            case .readTimeout: if mayHaveTimedOut, !hasReply { caller.cancel() }
             case .overflow: closeReason = "it does not read its messages fast enough"
             }
         }

@@ -51,6 +51,10 @@ package final class CommandScheduler {
     package internal(set) var isStopping: Bool = false
     /// After EOF, the time of the last command or reply, in `PipelineHost.nanoseconds`.
     var progressAt: UInt64 = 0
+    /// The start of the latest command or round, in the same units.
+    private(set) var startedAt: UInt64 = 0
+    /// EOF came during a read, and no reply has been written since.
+    var mayHaveTimedOut: Bool = false
     /// The requeue writes of undelivered pops, in reverse order.
     var undelivered: [Transaction] = []
 
@@ -223,7 +227,7 @@ package final class CommandScheduler {
         let pending = PendingReply(version: conversation.version, isMuted: isMuted)
         pending.command = (conversation.lastCommand, PendingReply.Words(words), decodedAt)
         (pending.reading, self.isExclusive) = (reading, isExclusive)
-        pending.onlyReads = startsRead
+        (pending.onlyReads, startedAt) = (startsRead, decodedAt)
         replies.append(pending)
         return replies.nextNumber - 1
     }
@@ -255,6 +259,7 @@ package final class CommandScheduler {
         // After a refused WATCH, a pipelined transaction would run unguarded.
         let isWatch = isExclusive && replies.count > 0 && replies[replies.nextNumber - 1].watched != nil
         var submission = pipeline.newSubmission()
+        startedAt = submission.start
         queue.startRound(in: topology) { index, next in
             let request = Request(
                 .execute(next.batch), session: next.session, forwards: next.forwards, id: UInt64(index), sink: mailbox)

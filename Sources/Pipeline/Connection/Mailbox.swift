@@ -22,7 +22,7 @@ package final class Mailbox: ResponseSink {
         case message(Publication, Topic, bytes: Int)
         /// The subscriber has too many unread messages.
         case overflow
-        /// The timer of `cancelOverdueReads`.
+        /// The timer of `scheduleReadTimeout`.
         case readTimeout
     }
 
