@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import re
 import socket
 import threading
 import time
@@ -10,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from checks import check
+from gateway_checks import get
 from harness import require, wait_for
 from managed_cluster import one_host
 from overload_checks import resident
@@ -210,7 +212,7 @@ def bulk_commands_on_large_elements_complete_without_an_election(engine):
         require_no_election(cluster, [bulk_sorted_set, bulk_list])
 
 
-@check(["lmdb"])
+@check(["rocksdb"])
 def costly_read_stops_when_its_client_leaves_a_host(engine):
     with one_host(engine).up() as cluster, connect(cluster.host) as line:
         line.ask("ZADD", "z", *(word for n in range(20_000) for word in (n + 0.5, f"member{n}")))
@@ -221,4 +223,7 @@ def costly_read_stops_when_its_client_leaves_a_host(engine):
         # The host cannot tell this from a close, but the reply remains readable.
         line.socket.shutdown(socket.SHUT_WR)
         reply = line.answer()
-        require(b"the operation was cancelled" in reply, f"the leader did not stop the read: {reply}")
+        require(b"cancelled" in reply, f"the read was not cancelled: {reply}")
+        # The leader counts an error only if it has stopped the read.
+        errors = re.findall(r"^flotilla_operation_errors_total\S* (\d+)", get(cluster.host, "/metrics")[1], re.M)
+        equal(sum(map(int, errors)), 1)
