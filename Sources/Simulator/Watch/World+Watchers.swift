@@ -26,6 +26,8 @@ struct WatchScenario {
     var clients: [WatchClient] = []
     var lockOwners: [LockOwner] = []
     var lastFencingToken: UInt64 = 0
+    /// A watch needs the second healing period to read its backlog.
+    var isCatchingUp: Bool = false
 }
 
 /// The `watch` scenario.
@@ -56,8 +58,9 @@ extension World {
             queue.schedule(.redis { $0.steer(client) }, at: 800 + delay(4_000))
         }
         let finish: (inout World) -> Void = { world in
-            let committed = world.watches.changes.latestVersions
-            world.queue.schedule(.redis { try $0.stopWatchers(expecting: committed) }, at: world.watchersLeaveAt)
+            let (committed, tokens) = (world.watches.changes.latestVersions, world.watches.clients.map(\.token))
+            world.queue.schedule(
+                .redis { try $0.stopWatchers(expecting: committed, after: tokens) }, at: world.watchersLeaveAt)
         }
         queue.schedule(.redis(finish), at: watchersLeaveAt - 3_000)
         if options.usesRedis, !options.upgrades { startLockOwners() }
@@ -120,7 +123,18 @@ extension World {
         report.redis[.expiredWatches] += 1
     }
 
-    private mutating func stopWatchers(expecting committed: [ShardID: UInt64]) throws {
+    /// - Parameter earlier: each client's token when `committed` was taken.
+    private mutating func stopWatchers(expecting committed: [ShardID: UInt64], after earlier: [WatchToken?]) throws {
+        // With the smallest pages, each change of a long key takes a round trip. A watch that stands still gets no time.
+        let behind = zip(watches.clients, earlier).filter { client, _ in
+            client.token != nil && (try? checkReached(committed, by: client, "")) == nil
+        }
+        if watchLimits.pageBytes < Limits.shortKeyBytesMax, !behind.isEmpty, behind.allSatisfy({ $0.token != $1 }),
+            !exchange(&watches.isCatchingUp, with: true)
+        {
+            return queue.schedule(
+                .redis { try $0.stopWatchers(expecting: committed, after: earlier) }, at: now + options.healingTime)
+        }
         for client in watches.clients {
             // A watch that has just expired, or waits for the end of an upgrade, has no token.
             if client.token != nil || !hasShortHistory && !options.upgrades {

@@ -268,7 +268,8 @@ public struct World {
             report.events += 1
             if case .end = event {
                 // At that pace a follower gains nothing on its leader before the clients have stopped.
-                guard knobs.isSlow, now == options.faultyTime + options.healingTime, awaitsReply || isAnybodyBehind
+                guard now == options.faultyTime + options.healingTime,
+                    watches.isCatchingUp || knobs.isSlow && (awaitsReply || isAnybodyBehind)
                 else { break }
                 queue.schedule(.end, at: now + options.healingTime)
                 continue
