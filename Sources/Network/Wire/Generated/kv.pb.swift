@@ -987,6 +987,10 @@ public nonisolated struct Flotilla_V1_LimitKey: Sendable {
 
   public var ifEarlier: Bool = false
 
+  /// Makes the step a renewal. It only lengthens the TTL of a live key that has one, and needs `lifetime.milliseconds`.
+  /// The key keeps its version, and watchers get no event. Before cluster version 5, it counts as a write instead.
+  public var renewal: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1132,6 +1136,9 @@ public nonisolated struct Flotilla_V1_Pair: Sendable {
   /// In a scan with values: "hash", "list", "set", "zset" or "stream" for a collection, whose value is empty.
   public var type: String = String()
 
+  /// In a scan with values: see `KeyRecord.version`.
+  public var version: UInt64 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1245,6 +1252,9 @@ public nonisolated struct Flotilla_V1_GetResult: Sendable {
 
   public var value: Data = Data()
 
+  /// See `KeyRecord.version`.
+  public var version: UInt64 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1254,6 +1264,9 @@ public nonisolated struct Flotilla_V1_PutResult: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
+
+  /// The key's new version. It is 0 before cluster version 5.
+  public var version: UInt64 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -2897,7 +2910,7 @@ nonisolated extension Flotilla_V1_Overwrite: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension Flotilla_V1_LimitKey: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".LimitKey"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}lifetime\0\u{3}if_endless\0\u{3}if_it_has_end\0\u{3}if_later\0\u{3}if_earlier\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}lifetime\0\u{3}if_endless\0\u{3}if_it_has_end\0\u{3}if_later\0\u{3}if_earlier\0\u{1}renewal\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2910,6 +2923,7 @@ nonisolated extension Flotilla_V1_LimitKey: SwiftProtobuf.Message, SwiftProtobuf
       case 3: try { try decoder.decodeSingularBoolField(value: &self.ifItHasEnd) }()
       case 4: try { try decoder.decodeSingularBoolField(value: &self.ifLater) }()
       case 5: try { try decoder.decodeSingularBoolField(value: &self.ifEarlier) }()
+      case 6: try { try decoder.decodeSingularBoolField(value: &self.renewal) }()
       default: break
       }
     }
@@ -2935,6 +2949,9 @@ nonisolated extension Flotilla_V1_LimitKey: SwiftProtobuf.Message, SwiftProtobuf
     if self.ifEarlier != false {
       try visitor.visitSingularBoolField(value: self.ifEarlier, fieldNumber: 5)
     }
+    if self.renewal != false {
+      try visitor.visitSingularBoolField(value: self.renewal, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2944,6 +2961,7 @@ nonisolated extension Flotilla_V1_LimitKey: SwiftProtobuf.Message, SwiftProtobuf
     if lhs.ifItHasEnd != rhs.ifItHasEnd {return false}
     if lhs.ifLater != rhs.ifLater {return false}
     if lhs.ifEarlier != rhs.ifEarlier {return false}
+    if lhs.renewal != rhs.renewal {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -3170,7 +3188,7 @@ nonisolated extension Flotilla_V1_ScanRange: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension Flotilla_V1_Pair: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Pair"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}value\0\u{3}end_ms\0\u{1}type\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}value\0\u{3}end_ms\0\u{1}type\0\u{1}version\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3182,6 +3200,7 @@ nonisolated extension Flotilla_V1_Pair: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 2: try { try decoder.decodeSingularBytesField(value: &self.value) }()
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.endMs) }()
       case 4: try { try decoder.decodeSingularStringField(value: &self.type) }()
+      case 5: try { try decoder.decodeSingularUInt64Field(value: &self.version) }()
       default: break
       }
     }
@@ -3200,6 +3219,9 @@ nonisolated extension Flotilla_V1_Pair: SwiftProtobuf.Message, SwiftProtobuf._Me
     if !self.type.isEmpty {
       try visitor.visitSingularStringField(value: self.type, fieldNumber: 4)
     }
+    if self.version != 0 {
+      try visitor.visitSingularUInt64Field(value: self.version, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -3208,6 +3230,7 @@ nonisolated extension Flotilla_V1_Pair: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.value != rhs.value {return false}
     if lhs.endMs != rhs.endMs {return false}
     if lhs.type != rhs.type {return false}
+    if lhs.version != rhs.version {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -3406,7 +3429,7 @@ nonisolated extension Flotilla_V1_Response: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension Flotilla_V1_GetResult: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".GetResult"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}found\0\u{1}value\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}found\0\u{1}value\0\u{1}version\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3416,6 +3439,7 @@ nonisolated extension Flotilla_V1_GetResult: SwiftProtobuf.Message, SwiftProtobu
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularBoolField(value: &self.found) }()
       case 2: try { try decoder.decodeSingularBytesField(value: &self.value) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.version) }()
       default: break
       }
     }
@@ -3428,12 +3452,16 @@ nonisolated extension Flotilla_V1_GetResult: SwiftProtobuf.Message, SwiftProtobu
     if !self.value.isEmpty {
       try visitor.visitSingularBytesField(value: self.value, fieldNumber: 2)
     }
+    if self.version != 0 {
+      try visitor.visitSingularUInt64Field(value: self.version, fieldNumber: 3)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Flotilla_V1_GetResult, rhs: Flotilla_V1_GetResult) -> Bool {
     if lhs.found != rhs.found {return false}
     if lhs.value != rhs.value {return false}
+    if lhs.version != rhs.version {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -3441,18 +3469,29 @@ nonisolated extension Flotilla_V1_GetResult: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension Flotilla_V1_PutResult: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".PutResult"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap()
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}version\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    // Load everything into unknown fields
-    while try decoder.nextFieldNumber() != nil {}
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.version) }()
+      default: break
+      }
+    }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.version != 0 {
+      try visitor.visitSingularUInt64Field(value: self.version, fieldNumber: 1)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Flotilla_V1_PutResult, rhs: Flotilla_V1_PutResult) -> Bool {
+    if lhs.version != rhs.version {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
