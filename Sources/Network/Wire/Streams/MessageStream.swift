@@ -167,10 +167,12 @@ final class MessageStream: @unchecked Sendable {
             write(.windowUpdate(windowSizeIncrement: exchange(&usedBytes, with: 0)), context)
         }
         if greets { writeHead(context) }
-        while !hasEnded, unsentBytes < Self.unsentBytesMax {
+        while !hasEnded, !isHalfClosed, unsentBytes < Self.unsentBytesMax {
             writer.bytes.removeAll(keepingCapacity: true)
             guard speaker.speak(into: &writer) else { break }
             writeHead(context)
+            // A client's last message ends its side of the stream, which saves an empty frame.
+            if !connection.serves, case .ok? = speaker.status { isHalfClosed = true }
             write(writer.bytes, context)
         }
         guard !hasEnded, let status = speaker.status else { return }
@@ -192,7 +194,7 @@ final class MessageStream: @unchecked Sendable {
         buffer.writeMultipleIntegers(UInt8(0), UInt32(message.count))
         buffer.writeBytes(message)
         unfollowedBytes += buffer.readableBytes + Self.frameOverhead
-        let payload = HTTP2Frame.FramePayload.data(.init(data: .byteBuffer(buffer)))
+        let payload = HTTP2Frame.FramePayload.data(.init(data: .byteBuffer(buffer), endStream: isHalfClosed))
         guard unfollowedBytes >= Self.countedBytesMin else { return write(payload, context) }
         let bytes = exchange(&unfollowedBytes, with: 0)
         let lease = budget?.hold(bytes)
