@@ -48,6 +48,13 @@ extension FlotillaClient {
         try await put(key.flotillaBytes, value.flotillaBytes)
     }
 
+    /// Sets a key's value, and returns its new version. That is 0 before cluster version 5.
+    public func putReturningVersion(_ key: some ByteConvertible, _ value: some ByteConvertible)
+        async throws(ClientError) -> UInt64
+    {
+        try await putReturningVersion(key.flotillaBytes, value.flotillaBytes)
+    }
+
     /// Sets a key's value and TTL.
     public func put(_ key: some ByteConvertible, _ value: some ByteConvertible, for lifetime: Duration)
         async throws(ClientError)

@@ -13,7 +13,7 @@ extension FlotillaClient {
     func execute(_ batch: CommandBatch) async throws(ClientError) -> CommandOutcome {
         let encoded = ByteWriter.bytes(batch.encode)
         let call = KvCall(.key(batch.first.key), isWrite: !batch.isRead, end: ClientClock.now + options.deadline)
-        guard case .transacted(let outcome) = try await carryOut(call, { .batch(encoded, $0) }) else {
+        guard case .transacted(let outcome) = try await carryOut(call, { .batch(encoded, $0) }).result else {
             throw Self.confused
         }
         return CommandOutcome(released: outcome)

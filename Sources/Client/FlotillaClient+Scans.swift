@@ -1,5 +1,5 @@
 internal import FlotillaClientCore
-package import Keyspace
+public import Keyspace
 
 extension FlotillaClient {
     /// Pairs with `start <= key < end` in key order over all shards, at most `limit`. An empty `end` means no end.
@@ -12,6 +12,18 @@ extension FlotillaClient {
         var pairs: [Pair] = []
         try await scan(start: start, end: end, limit: limit, keysOnly: keysOnly) { piece in
             pairs += piece
+            return true
+        }
+        return pairs
+    }
+
+    /// Like `scan`, with each key's version.
+    public func scanWithVersions(start: some ByteConvertible, end: some ByteConvertible = "", limit: Int)
+        async throws(ClientError) -> [KvPair]
+    {
+        var pairs: [KvPair] = []
+        try await scanRecords(start: start.flotillaBytes, end: end.flotillaBytes, limit: limit, keysOnly: false) {
+            pairs += $0
             return true
         }
         return pairs
@@ -79,7 +91,7 @@ extension FlotillaClient {
     private func fetch(_ part: ScanMerge.Part) async -> Fetched {
         var call = KvCall(.shard(part.scan.shard), isWrite: false, end: ClientClock.now + options.deadline)
         call.hasShardList = part.scan.shards != nil
-        do { return (part, .success(try await carryOut(call) { _ in .operation(.scan(part.scan)) })) } catch {
+        do { return (part, .success(try await carryOut(call) { _ in .operation(.scan(part.scan)) }.result)) } catch {
             return (part, .failure(error))
         }
     }

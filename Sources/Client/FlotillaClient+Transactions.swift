@@ -23,7 +23,8 @@ extension FlotillaClient {
     func transact(_ transaction: KvTransaction, until end: Duration) async throws(ClientError) -> KvOutcome {
         if let flaw = transaction.flaw { throw ClientError(.invalidArgument, flaw) }
         let call = KvCall(.key(transaction.steps[0].key), isWrite: !transaction.isRead, end: end)
-        guard case .transacted(let outcome) = try await carryOut(call, { .operation(.transact(transaction, $0)) })
+        guard
+            case .transacted(let outcome) = try await carryOut(call, { .operation(.transact(transaction, $0)) }).result
         else {
             throw Self.confused
         }
@@ -62,7 +63,7 @@ extension FlotillaClient {
     public struct Record: Sendable, Equatable {
         public var value: [UInt8]
         public var remaining: Remaining
-        /// Grows with every write to the key, and with nothing else; 0: it was written before there were versions.
+        /// Grows with every write to the key except a renewal; 0: it was written before there were versions.
         public var version: UInt64
     }
 
@@ -104,7 +105,7 @@ extension FlotillaClient {
             in: try await transactOnAnyType(KvTransaction([KeyStep(key, .limit(time)), KeyStep(key, .read)])))
     }
 
-    private func take(_ action: KeyAction, on key: [UInt8]) async throws(ClientError) -> KeyAnswer {
+    func take(_ action: KeyAction, on key: [UInt8]) async throws(ClientError) -> KeyAnswer {
         guard let answer = try await transact(KvTransaction([KeyStep(key, action)])).answers.first else {
             throw Self.confused
         }

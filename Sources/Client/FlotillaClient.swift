@@ -106,13 +106,21 @@ public final class FlotillaClient: Sendable {
         try check(key)
         let call = KvCall(.key(key), isWrite: false, end: ClientClock.now + options.deadline)
         let answer = try await carryOut(call) { _ in .operation(.get(key: key)) }
-        guard case .value(let value) = answer else { throw Self.confused }
+        guard case .value(let value) = answer.result else { throw Self.confused }
         return value
     }
 
     public func put(_ key: [UInt8], _ value: [UInt8]) async throws(ClientError) {
+        _ = try await putReturningVersion(key, value)
+    }
+
+    /// Like `put`, and returns the key's new version for `replace`. That is 0 before cluster version 5.
+    public func putReturningVersion(_ key: [UInt8], _ value: [UInt8]) async throws(ClientError) -> UInt64 {
         try check(key, value)
-        guard case .put = try await write(key, .put(value: value)) else { throw Self.confused }
+        let call = KvCall(.key(key), isWrite: true, end: ClientClock.now + options.deadline)
+        let response = try await carryOut(call) { .operation(.write(key: key, .put(value: value), $0)) }
+        guard case .written(.put) = response.result else { throw Self.confused }
+        return response.version
     }
 
     /// Appends to the value, an absent one counting as empty; returns its length afterwards.
@@ -147,7 +155,7 @@ public final class FlotillaClient: Sendable {
         _ operation: KvRequest.Operation, of shard: ShardID, changes: Bool = false
     ) async throws(ClientError) -> KvResponse.Result {
         let call = KvCall(.shard(shard), isWrite: false, changes: changes, end: ClientClock.now + options.deadline)
-        return try await carryOut(call) { _ in .operation(operation) }
+        return try await carryOut(call) { _ in .operation(operation) }.result
     }
 
     func controllerMap() async throws(ClientError) -> ShardMap {
@@ -159,8 +167,10 @@ public final class FlotillaClient: Sendable {
 
     static var confused: ClientError { ClientError(.internal, "the server returned an unexpected response type") }
 
+    var hasShutDown: Bool { isShutDown.load(ordering: .relaxed) }
+
     func checkCanStart() throws(ClientError) {
-        if isShutDown.load(ordering: .relaxed) {
+        if hasShutDown {
             throw ClientError(.failedPrecondition, "the client was shut down; create a new one")
         }
         if Task.isCancelled { throw ClientError(.unavailable, "the operation was cancelled before it was sent") }
@@ -178,7 +188,7 @@ public final class FlotillaClient: Sendable {
     private func write(_ key: [UInt8], _ operation: KeyOperation) async throws(ClientError) -> KeyReply {
         let call = KvCall(.key(key), isWrite: true, end: ClientClock.now + options.deadline)
         let answer = try await carryOut(call) { .operation(.write(key: key, operation, $0)) }
-        guard case .written(let reply) = answer else { throw Self.confused }
+        guard case .written(let reply) = answer.result else { throw Self.confused }
         return reply
     }
 
@@ -187,7 +197,7 @@ public final class FlotillaClient: Sendable {
     /// - Parameter operation: what to send, made anew for each attempt.
     func carryOut(
         _ started: KvCall, _ operation: (SessionStamp?) -> KvRequest.Body
-    ) async throws(ClientError) -> KvResponse.Result {
+    ) async throws(ClientError) -> KvResponse {
         try checkCanStart()
         var call = started
         call.allowsFollower = options.followerReads
@@ -200,7 +210,7 @@ public final class FlotillaClient: Sendable {
     /// - Parameter done: called once, on any thread.
     func carryOut(
         _ started: KvCall, _ operation: @escaping @Sendable (SessionStamp?) -> KvRequest.Body,
-        done: @escaping @Sendable (Result<KvResponse.Result, ClientError>) -> Void
+        done: @escaping @Sendable (Result<KvResponse, ClientError>) -> Void
     ) {
         @Sendable func persist(_ call: KvCall, from step: KvCall.Step) {
             Task {
@@ -216,7 +226,8 @@ public final class FlotillaClient: Sendable {
         let waiter = SessionStream.Waiter.callback { [self, call] outcome in
             var call = call
             let step = state.withLock { call.heard(outcome, &$0, now: ClientClock.now) }
-            if case .done(let result) = step { done(.success(result)) } else { persist(call, from: step) }
+            guard case .done(let result) = step else { return persist(call, from: step) }
+            done(.success(KvResponse(result, version: call.version)))
         }
         let asked: KvRequest = call.request(ask, operation(ask.stamp))
         stream.send(asked, ask.patience, cancelIf: call.cancelsRead, for: waiter)
@@ -257,7 +268,7 @@ public final class FlotillaClient: Sendable {
 
     private func carryOn(
         _ call: inout KvCall, from first: KvCall.Step, _ operation: (SessionStamp?) -> KvRequest.Body
-    ) async throws(ClientError) -> KvResponse.Result {
+    ) async throws(ClientError) -> KvResponse {
         var step = first
         while true {
             switch step {
@@ -286,7 +297,7 @@ public final class FlotillaClient: Sendable {
                 step = state.withLock { state in
                     isOver ? call.cancelled(&state) : call.woken(&state, now: ClientClock.now)
                 }
-            case .done(let result): return result
+            case .done(let result): return KvResponse(result, version: call.version)
             case .failed(let failure): throw ClientError(failure)
             }
         }

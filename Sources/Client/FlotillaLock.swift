@@ -1,5 +1,5 @@
 internal import FlotillaClientCore
-internal import Keyspace
+public import Keyspace
 internal import Synchronization
 
 /// A held lock. It renews its TTL until it is released, lost or deinitialized.
@@ -15,6 +15,9 @@ public final class FlotillaLock: Sendable {
     }
 
     static let retryDelay: Duration = .milliseconds(100)
+    /// A lock that is released sooner costs no watch. The watch's listing covers this time.
+    private static let watchDelay: Duration = .milliseconds(250)
+    private static let watchRetryDelay: Duration = .seconds(1)
 
     /// The key's version at the acquisition. Every later holder gets a higher one.
     public let fencingToken: UInt64
@@ -25,12 +28,19 @@ public final class FlotillaLock: Sendable {
     init(_ claim: LockClaim, fencingToken: UInt64, _ client: FlotillaClient) {
         let shared = Shared(claim)
         (self.fencingToken, self.client, self.shared) = (fencingToken, client, shared)
-        renewals = Task { await Self.renew(shared, client) }
+        renewals = Task {
+            // Leaving the scope cancels the watch.
+            async let _ = Self.watch(shared, client)
+            await Self.renew(shared, client)
+        }
     }
 
     deinit { renewals.cancel() }
 
-    /// False once the key has another owner, or three quarters of the TTL have passed without a renewal.
+    /// Makes a transaction in the slot of the lock's key fail unless this holder still owns the lock.
+    public var ownership: KeyGuard { shared.claim.withLock { $0.ownership } }
+
+    /// False once the key was deleted or changed, or three quarters of the TTL have passed without a renewal.
     public var isHeld: Bool { shared.held != nil }
 
     /// The time until another client can acquire the lock, counted from sending the last successful renewal.
@@ -53,6 +63,24 @@ public final class FlotillaLock: Sendable {
                 claim.end()
                 return claim
             }, expiringIn: remaining)
+    }
+
+    /// Notices a deleted or changed key before the next renewal does.
+    private static func watch(_ shared: Shared, _ client: FlotillaClient) async {
+        var delay = watchDelay
+        while await ClientClock.sleep(until: ClientClock.now + delay), let key = shared.held?.key {
+            delay = watchRetryDelay
+            do {
+                var isListed = false
+                for try await update in client.watch(.key(key), initial: true) {
+                    shared.claim.withLock { $0.observe(update, isListed: &isListed) }
+                    guard shared.held != nil else { return }
+                }
+            } catch let error as ClientError where error.code != .unavailable {
+                // The cluster refuses this watch, for example before its upgrade or on a full disk.
+                delay = max(delay, (shared.held?.renewAt ?? .zero) - ClientClock.now)
+            } catch {}
+        }
     }
 
     private static func renew(_ shared: Shared, _ client: FlotillaClient) async {

@@ -59,6 +59,10 @@ package enum ClusterFeature: CaseIterable, Sendable {
     case compressedArchives
     /// The backup schedule records the hosts' checks of its target, requested backups, and retention by age.
     case backupChecks
+    /// A TTL can be lengthened without a new key version or an event.
+    case renewals
+    /// A put returns the key's version, and its session keeps that for a retry.
+    case putVersions
 
     /// The cluster version that introduced the feature.
     package var version: ClusterVersion {
@@ -70,6 +74,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .largeResults, .scriptConfirmation, .requestBudgets, .scriptTimes, .writeAllowances: .v4
         case .collectionMaintenance, .scriptBatches, .wakeBatches, .keyspaceNotifications: .v4
         case .shardClockRestarts, .placementBySize, .hostSettings, .compressedArchives, .backupChecks: .v5
+        case .renewals, .putVersions: .v5
         }
     }
 
@@ -108,6 +113,8 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .hostSettings: "changing the cluster's settings"
         case .compressedArchives: "a compressed backup"
         case .backupChecks: "this change of the backup schedule"
+        case .renewals: "a renewal"
+        case .putVersions: "the version of a put"
         }
     }
 }

@@ -113,6 +113,8 @@ public struct KvScan: Sendable, Equatable {
 public struct KvPair: Sendable, Equatable {
     public var key: [UInt8]
     public var value: [UInt8]
+    /// The key's version in a scan with values, and 0 otherwise.
+    public var version: UInt64 = 0
     /// In Unix milliseconds; `UInt64.max` for a key without a TTL, and 0 if it was not requested.
     package var expiry: UInt64 = 0
     /// In a scan, the Redis type name of a collection, whose `value` is empty. `nil` for a string.

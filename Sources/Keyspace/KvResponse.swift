@@ -14,10 +14,16 @@ public struct KvResponse: Sendable, Equatable {
     /// The request's.
     public var id: UInt64
     public var result: Result
+    /// The key's version after a get or a put. It is 0 otherwise, and for a put before cluster version 5.
+    public var version: UInt64 = 0
 
     public init(id: UInt64, _ result: Result) {
         self.id = id
         self.result = result
+    }
+
+    package init(id: UInt64 = 0, _ result: Result, version: UInt64) {
+        (self.id, self.result, self.version) = (id, result, version)
     }
 
     public init(id: UInt64, _ error: KvError) { self.init(id: id, .failed(error)) }

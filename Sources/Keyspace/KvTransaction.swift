@@ -250,6 +250,9 @@ public struct LifetimeCondition: OptionSet, Sendable {
     /// The new one is later. None is later than any.
     public static let grows = LifetimeCondition(rawValue: 4)
     public static let shrinks = LifetimeCondition(rawValue: 8)
+    /// The step never shortens the TTL, keeps the key's version and sends no event. It fails if the key is absent.
+    /// Before cluster version 5, this option is ignored.
+    public static let renewal: LifetimeCondition = LifetimeCondition(rawValue: 16)
 }
 
 /// What came of a step.

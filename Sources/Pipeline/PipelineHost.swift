@@ -16,7 +16,7 @@ package protocol PipelineHost: AnyObject, Sendable {
     var clusterID: [UInt8] { get }
 
     /// Runs the request's `KvCall`.
-    func forward(_ request: ForwardedRequest, done: @escaping @Sendable (KvResponse.Result) -> Void)
+    func forward(_ request: ForwardedRequest, done: @escaping @Sendable (KvResponse) -> Void)
     /// Provides the routes that `forward` uses. They are empty if no shard map can be fetched.
     func withRoutes(_ done: @escaping @Sendable (RoutingTable) -> Void)
     /// Runs a computation on so many bytes apart from Raft and the event loop.

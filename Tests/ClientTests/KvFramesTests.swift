@@ -72,7 +72,7 @@ import Wire
                 case 3: .append(random.bytes(300))
                 case 4: .overwrite(from: Int(random.number(1 << 40)), random.bytes(300))
                 case 5: .add(Int64(bitPattern: random.number()))
-                case 6: .limit(lifetime(&random), if: LifetimeCondition(rawValue: UInt8(random.number(15))))
+                case 6: .limit(lifetime(&random), if: LifetimeCondition(rawValue: UInt8(random.number(31))))
                 case 7: .rename(to: random.bytes(99), replaces: .random(using: &random))
                 default: .copy(to: random.bytes(99), replaces: .random(using: &random))
                 }
@@ -141,7 +141,9 @@ import Wire
         case 0, 1: result = .value(random.maybe { $0.bytes() })
         case 2:
             let pairs = (0..<Int.random(in: 0..<4, using: &random)).map { _ in
-                KvPair(key: random.bytes(200), value: random.bytes())
+                var pair = KvPair(key: random.bytes(200), value: random.bytes())
+                pair.version = random.number()
+                return pair
             }
             result = .page(pairs: pairs, more: .random(using: &random))
         case 3:
@@ -167,7 +169,10 @@ import Wire
                     config: random.number(),
                     retryAfterMilliseconds: UInt32(random.number(1 << 32 - 1)), logTime: random.number(), owner: owner))
         }
-        return KvResponse(id: random.number(), result)
+        switch result {
+        case .value, .written(.put): return KvResponse(id: random.number(), result, version: random.number())
+        default: return KvResponse(id: random.number(), result)
+        }
     }
 
     @Test func requestsAreCodedAsTheGeneratedCodeDoes() throws {

@@ -181,8 +181,8 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
     func count(_ request: Request, executed: Int, error: KvError?) {}
     func read(_ body: @escaping @Sendable ((any ReadView)?) -> Void) { tasks.append { body(try self.snapshot()) } }
 
-    func forward(_ request: ForwardedRequest, done: @escaping @Sendable (KvResponse.Result) -> Void) {
-        forwarded.append((request, done))
+    func forward(_ request: ForwardedRequest, done: @escaping @Sendable (KvResponse) -> Void) {
+        forwarded.append((request, { done(KvResponse(id: 0, $0)) }))
     }
 
     func withRoutes(_ done: @escaping @Sendable (RoutingTable) -> Void) { done(routes) }

@@ -51,11 +51,56 @@ import Testing
 
             #expect(try await client.withLock("l", ttl: hour) { $0 } > 0)
             await #expect(throws: LockLostError.self) {
-                try await client.withLock("l", ttl: .seconds(4)) { _ in
+                try await client.withLock("l", ttl: hour) { _ in
                     _ = try await client.delete(Array("l".utf8))
                     try await Task.sleep(for: hour)
                 }
             }
+        }
+    }
+
+    @Test(.timeLimit(.minutes(20))) func aRegistrationKeepsItsVersionAndReturnsAfterADelete() async throws {
+        try await withCluster { client in
+            var updates = client.watch(.key("s")).makeAsyncIterator()
+            _ = try await updates.next()
+            let registration = try await client.register("s", "here", ttl: .seconds(1))
+            _ = try await client.delete("s")
+            var kinds: [WatchEvent.Kind] = []
+            while kinds.count < 3 { kinds += try await updates.next()?.events.map(\.kind) ?? [.expire] }
+            // A slow machine may let it expire before the delete.
+            #expect(kinds[0] == .put && kinds[1] != .put && kinds[2] == .put)
+            await registration.remove()
+            #expect(try await client.get("s") == nil)
+
+            let lock = try await client.lock("{job}", ttl: .seconds(3_600))
+            let renewal = KeyStep(Array("{job}".utf8), .limit(.lasts(7_200_000), if: .renewal))
+            #expect(try await client.transact(KvTransaction([renewal])).answers == [.done(true)])
+            let write = KvTransaction(
+                [KeyStep(Array("{job}done".utf8), .add(1))],
+                guards: [lock.ownership, KeyGuard(Array("{job}".utf8), .version(lock.fencingToken))])
+            #expect(try await client.transact(write).isCarriedOut)
+            await lock.release()
+            #expect(try await !client.transact(write).isCarriedOut)
+        }
+    }
+
+    @Test(.timeLimit(.minutes(20))) func updatesLoseNoChangeAndKeepTheTTL() async throws {
+        try await withCluster { client in
+            @Sendable func addOne() async throws { try await client.update("n") { ($0 ?? []) + [1] } }
+            try await addOne()
+            try await client.limit("n", to: .seconds(3_600))
+            try await withThrowingDiscardingTaskGroup { group in
+                for _ in 0..<20 { group.addTask { try await addOne() } }
+            }
+            let record = try await client.record("n")
+            #expect(record?.value.count == 21 && record?.remaining != .endless)
+            #expect(try await client.update("n") { _ in nil } == nil)
+            #expect(try await client.get("n") == nil)
+
+            let version = try await client.putReturningVersion("v", "1")
+            #expect(try await client.scanWithVersions(start: "v", limit: 1).map(\.version) == [version])
+            #expect(try await client.replace("v", version: version, with: "2"))
+            #expect(try await !client.replace("v", version: version, with: "3"))
         }
     }
 }

@@ -69,6 +69,19 @@ import Testing
         }
     }
 
+    /// Whichever padded expiry is later, the key lives for the longer of the two true TTLs.
+    @Test(
+        arguments: [0, 200_000, 300_000] as [Milliseconds],
+        [(0, 1_000), (0, 20_000), (250_000, 1_000), (250_000, 20_000)])
+    func aTrimKeepsARenewedTTL(firstLead: Milliseconds, renewal: (lead: Int, ttl: Int)) throws {
+        let group = try Group.finalized(at: .v5)
+        try propose(lock, to: group, at: 0, fast: firstLead)
+        let step = command("{k}", .limit(.lasts(Milliseconds(renewal.ttl)), if: .renewal))
+        try propose(step, to: group, at: 2_000, fast: Milliseconds(renewal.lead))
+        #expect(try exists(in: group, at: 2_500))
+        #expect(try group.record(of: "{k}")?.end == start + Milliseconds(max(10_000, 2_000 + renewal.ttl)))
+    }
+
     @Test func renewalIsNotTrimmed() throws {
         let group = try Group.finalized()
         try propose(lock, to: group, at: 0, fast: 300_000)

@@ -14,6 +14,12 @@ extension MachineBench where Machine == GroupMachine {
         return bench
     }
 
+    static func finalized(at version: ClusterVersion) throws -> MachineBench {
+        let bench = try group(shards: 1)
+        try bench.run(.activateVersion(VersionActivation(version, prepared: activationOfVersion3.prepared)))
+        return bench
+    }
+
     /// Stages an empty shard and returns the command that activates it.
     func arrival(epoch: UInt64, sourceTime: Milliseconds = 0, version: UInt64 = 0) throws -> GroupCommand {
         var batch = WriteBatch()

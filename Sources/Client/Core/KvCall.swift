@@ -53,6 +53,8 @@ package struct KvCall: Sendable {
         case askingForMap(pause: Duration?, isAsker: Bool)
     }
 
+    /// `KvResponse.version`, once the call is done.
+    package private(set) var version: UInt64 = 0
     /// For a forwarded request: returns true once its original caller is gone.
     package var isAbandoned: (@Sendable () -> Bool)?
     /// The session belongs to the original caller, so errors about it are results.
@@ -136,6 +138,7 @@ package struct KvCall: Sendable {
             silentSince = nil
             if case .failed(let error) = response.result { return refused(error, by: ask, &state, now) }
             if !ask.isFollowerRead { state.routes.leads(ask.address, in: ask.group) }
+            version = response.version
             return finish(.done(response.result), &state)
         case .lost:
             mayHaveRun = true

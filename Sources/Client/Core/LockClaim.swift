@@ -20,6 +20,7 @@ package struct LockClaim: Sendable {
     private let ttl: Duration
     /// When the last successful acquisition or renewal was sent. The TTL cannot have started earlier.
     private var confirmedAt: Duration?
+    private var acquiredVersion: UInt64 = 0
 
     package init(_ key: [UInt8], id: [UInt8], label: [UInt8], ttl: Duration) {
         (self.key, self.ttl, value) = (key, ttl, Array("\(id.hexadecimal):".utf8) + label)
@@ -47,9 +48,9 @@ package struct LockClaim: Sendable {
     }
 
     /// It adds no data, so it works on a nearly full disk.
-    package var renewal: KvTransaction {
-        KvTransaction([KeyStep(key, .limit(.lasts(ttl.wholeMilliseconds)))], guards: [KeyGuard(key, .equal(value))])
-    }
+    package var renewal: KvTransaction { .renewal(of: key, value: value, ttl: ttl) }
+
+    package var ownership: KeyGuard { KeyGuard(key, .equal(value)) }
 
     package var release: KvTransaction { KvTransaction([KeyStep(key, .delete(if: .equal(value)))]) }
 
@@ -58,7 +59,7 @@ package struct LockClaim: Sendable {
             return .notALock
         }
         guard found == value else { return .heldByOther }
-        confirmedAt = sentAt
+        (confirmedAt, acquiredVersion) = (sentAt, version)
         return now < lostAt ? .acquired(fencingToken: version) : .late
     }
 
@@ -68,6 +69,23 @@ package struct LockClaim: Sendable {
         if now < lostAt { confirmedAt = sentAt }
     }
 
+    /// Takes the updates of a watch of the key, which must start with a listing after the acquisition.
+    ///
+    /// - Parameter isListed: false for each new watch.
+    package mutating func observe(_ update: WatchUpdate, isListed: inout Bool) {
+        if !update.events.isEmpty { isListed = true }
+        let isTaken = update.events.contains { $0.version >= acquiredVersion && $0.value != value }
+        if isTaken || update.isCaughtUp && !isListed { end() }
+    }
+
     /// Call it before sending `release`.
     package mutating func end() { confirmedAt = nil }
+}
+
+extension KvTransaction {
+    /// Renews a key if it has this value.
+    package static func renewal(of key: [UInt8], value: [UInt8], ttl: Duration) -> KvTransaction {
+        let step = KeyStep(key, .limit(.lasts(ttl.wholeMilliseconds), if: .renewal))
+        return KvTransaction([step], guards: [KeyGuard(key, .equal(value))])
+    }
 }

@@ -26,6 +26,7 @@ public final class RequestBudget {
     let allowsBulk: Bool
     private let chargesMerges: Bool
     let maintainsCollections: Bool
+    let allowsRenewals: Bool
     @exclusivity(unchecked) private var isMaintaining: Bool = false
     private let interruption: Interruption?
     @exclusivity(unchecked) private var interruptedAt: Int = 0
@@ -43,6 +44,7 @@ public final class RequestBudget {
     init(isLogged: Bool, rules: ClusterVersion = .newest, interruption: Interruption? = nil) {
         chargesMerges = rules.supports(.requestBudgets)
         maintainsCollections = rules.supports(.collectionMaintenance)
+        allowsRenewals = rules.supports(.renewals)
         (self.isLogged, allowsBulk) = (isLogged, rules.supports(.bulkCommands))
         workMax = !isLogged ? Self.readWorkMax : allowsBulk ? Self.loggedWorkMax : Self.loggedWorkMaxBeforeBulk
         self.interruption = interruption

@@ -28,6 +28,10 @@ public struct AccessedKey {
     public fileprivate(set) var isChanged: Bool = false
     /// The key had expired, and its row is to be removed.
     public fileprivate(set) var isPurged: Bool = false
+    /// It was changed by something other than a renewal.
+    public fileprivate(set) var isWritten: Bool = false
+    /// The latest expiry that a renewal asked for.
+    public fileprivate(set) var renewedUntil: UInt64?
 }
 
 /// The keys as a command sees them: expired keys are absent, and earlier commands of the transaction are visible.
@@ -205,6 +209,15 @@ public struct RowView {
         return result
     }
 
+    /// Keeps a live key at least until `expiry`, without a new version.
+    mutating func renew(_ key: [UInt8], until expiry: UInt64?) throws {
+        let index = try position(of: key)
+        guard let old = keys[index].record?.end else { return }
+        keys[index].record?.end = expiry.map { max($0, old) }
+        keys[index].renewedUntil = max(keys[index].renewedUntil ?? 0, expiry ?? .max)
+        keys[index].isChanged = true
+    }
+
     /// Removes the key's row if it has expired.
     mutating func purge(_ key: [UInt8]) throws {
         let index: Int = try position(of: key)
@@ -248,6 +261,7 @@ public struct RowView {
     private mutating func markChanged(_ index: Int) {
         keys[index].record?.version = version
         keys[index].isChanged = true
+        keys[index].isWritten = true
     }
 
     private mutating func position(of key: [UInt8]) throws -> Int {

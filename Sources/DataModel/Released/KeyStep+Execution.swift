@@ -89,6 +89,10 @@ extension KeyStep {
         let (now, expiryTime) = try (rows.now(), rows.expiryTime())
         let expiry = lifetime.end(now: now, before: record.end)
         guard condition.allows(expiry, after: record.end) else { return false }
+        if condition.contains(.renewal), rows.budget.allowsRenewals {
+            try rows.renew(key, until: expiry)
+            return true
+        }
         if let expiry {
             rows.notify(expiry <= expiryTime ? "del" : "expire", .generic, key)
         } else if record.end != nil {

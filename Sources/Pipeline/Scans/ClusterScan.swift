@@ -69,10 +69,10 @@ final class ClusterScan: Sendable {
         var forwarded = pipeline.forwarded(.operation(.scan(part.scan)), to: .shard(part.scan.shard), for: request)
         let remaining = max(.zero, Self.timeout - .nanoseconds(pipeline.host.nanoseconds - request.start))
         forwarded.timeout = min(forwarded.timeout ?? remaining, remaining)
-        pipeline.host.forward(forwarded) { [self] result in
-            guard case .failed(var error) = result, error.code == .unavailable,
+        pipeline.host.forward(forwarded) { [self] response in
+            guard case .failed(var error) = response.result, error.code == .unavailable,
                 let gid = pipeline.routes.owner(of: part.scan.shard)
-            else { return advance(after: (part, result)) }
+            else { return advance(after: (part, response.result)) }
             error.message = "cannot scan group \(gid): \(error.message); check `flotilla health` and retry"
             advance(after: (part, .failed(error)))
         }

@@ -38,9 +38,10 @@ extension RequestPipeline {
     }
 
     private func send(_ request: Request, leaving gate: AnswerGate?) {
-        let done: @Sendable (KvResponse.Result) -> Void = { result in
+        let done: @Sendable (KvResponse) -> Void = { response in
             // Discarding a read's result is safe, and bounds the memory of a client that does not read.
-            self.reply(to: request, (request.isRead ? request.backpressure : nil).map { .failed($0) } ?? result)
+            let result = (request.isRead ? request.backpressure : nil).map { .failed($0) } ?? response.result
+            self.reply(to: request, result, version: response.version)
             gate?.leave()
         }
         // The owner may run a build that cannot decode a newer command. Its refusal after a lost attempt would also
@@ -51,7 +52,9 @@ extension RequestPipeline {
                 $0.traits.contains(.typed) || $0.sizeError(at: .v3) != nil
                     ? versionError($0) : nil
             }
-        guard refusal == nil, let body = encode(request) else { return done(.failed(refusal ?? .notForwardable)) }
+        guard refusal == nil, let body = encode(request) else {
+            return done(KvResponse(id: 0, refusal ?? .notForwardable))
+        }
         let subject: KvCall.Subject = request.batch.map { .key($0.first.key) } ?? .shard(request.shard ?? 0)
         host.forward(forwarded(body, to: subject, for: request), done: done)
     }

@@ -68,8 +68,8 @@ extension RequestPipeline {
         // Retries repeat these bytes, because the session may already hold their results.
         var request = forwarded(.batch(writer.bytes, nil), to: .key(first.key), for: members[0])
         request.isAbandoned = { members.allSatisfy { $0.caller.isGone } }
-        host.forward(request) { [self] result in
-            distribute(result.outcome, to: members)
+        host.forward(request) { [self] response in
+            distribute(response.result.outcome, to: members)
             gate?.leave()
         }
     }

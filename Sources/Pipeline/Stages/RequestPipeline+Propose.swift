@@ -77,6 +77,7 @@ extension RequestPipeline {
         waits?.applied(request, result)
         switch result {
         case .success(.key(let written)): reply(to: request, .written(written))
+        case .success(.put(let version)): reply(to: request, .written(.put), version: version)
         case .success(.transacted(let outcome)):
             reply(to: request, executed: request.single != nil ? outcome : withoutPadding(outcome))
         case .success(.stepped): reply(to: request, .written(.put))

@@ -13,6 +13,7 @@ extension RequestPipeline {
 
     private enum Evaluation {
         case response(KvResponse.Result)
+        case value([UInt8]?, version: UInt64)
         case executed(CommandOutcome)
         /// This group serves the key of a client's pop.
         case owned
@@ -29,11 +30,12 @@ extension RequestPipeline {
             return try read(query, for: request, reader)
         }
         switch try evaluate(request, reader, mayWait: request.mayWait) {
-        case .success(.response(let result))?:
-            guard let deferring, case .value(let value) = result, value?.count ?? 0 <= Self.deferredBytesMax else {
-                return reply(to: request, result)
+        case .success(.response(let result))?: reply(to: request, result)
+        case .success(.value(let value, let version))?:
+            guard let deferring, value?.count ?? 0 <= Self.deferredBytesMax else {
+                return reply(to: request, .value(value), version: version)
             }
-            deferring { self.reply(to: request, result) }
+            deferring { self.reply(to: request, .value(value), version: version) }
         case .success(.executed(let outcome))?: reply(to: request, executed: outcome)
         case .success(.owned)?: forward(request)
         case .failure(let refusal)?: reroute(request, after: refusal)
@@ -60,7 +62,7 @@ extension RequestPipeline {
                     return nil
                 }
                 if let type = record?.type, type != .string { return .failure(.invalid(type.nativeError)) }
-                return .success(.response(.value(record?.value)))
+                return .success(.value(record?.value, version: record?.version ?? 0))
             }
         }
         switch request.operation {

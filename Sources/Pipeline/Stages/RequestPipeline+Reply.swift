@@ -3,11 +3,12 @@ internal import Keyspace
 
 /// Reply stage. It counts first, so that a client finds its request in the metrics. The owner counts a forwarded request.
 extension RequestPipeline {
-    func reply(to request: Request, _ result: KvResponse.Result) {
+    func reply(to request: Request, _ result: KvResponse.Result, version: UInt64 = 0) {
         releaseSpace(of: request)
         let error: KvError? = if case .failed(let error) = result { error } else { nil }
         if request.routing != .remote { group?.count(request, executed: 1, error: error) }
-        request.sink.send(KvResponse(id: request.id, request.sessionMask.map { unmask(result, $0) } ?? result))
+        let unmasked = request.sessionMask.map { unmask(result, $0) } ?? result
+        request.sink.send(KvResponse(id: request.id, unmasked, version: version))
         work.end(request.kind)
     }
 

@@ -37,7 +37,7 @@ final class NodeHost: PipelineHost {
     var authorizer: Authorizer { access.authorizer }
     var clusterID: [UInt8] { readClusterID() }
 
-    func forward(_ request: ForwardedRequest, done: @escaping @Sendable (KvResponse.Result) -> Void) {
+    func forward(_ request: ForwardedRequest, done: @escaping @Sendable (KvResponse) -> Void) {
         forwarder.forward(request, done: done)
     }
 

@@ -336,6 +336,8 @@ public enum KeyRefusal: Error, Sendable, Equatable {
 /// What the group's log answers.
 public enum GroupReply: Sendable, Equatable {
     case key(KeyReply)
+    /// Replaces `.key(.put)` from cluster version 5 on.
+    case put(version: UInt64)
     case transacted(CommandOutcome)
     /// A transaction was executed before, and what it answered was too long to be kept.
     case forgotten

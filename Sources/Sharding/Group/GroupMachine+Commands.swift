@@ -16,7 +16,7 @@ extension GroupMachine {
         case .failure(let refusal): return .failure(refusal)
         case .success(let first): outcome = first
         }
-        if let reply = batch.first.singleKeyReply(outcome) { return .success(.key(reply)) }
+        if let reply = batch.first.singleKeyReply(outcome) { return .success(answer(reply, at: start)) }
 
         for transaction in batch.rest {
             guard cost < RequestBudget.batchCostMax, transaction.validationError == nil,
@@ -34,6 +34,10 @@ extension GroupMachine {
             outcome.answers += next.answers
         }
         return .success(.transacted(outcome))
+    }
+
+    func answer(_ reply: KeyReply, at place: Place) -> SessionAnswer {
+        if case .put = reply, version.supports(.putVersions) { .put(version: place.version) } else { .key(reply) }
     }
 
     private mutating func execute(
@@ -92,6 +96,7 @@ extension GroupMachine {
             of: key, accessed.record?.end, after: accessed.storedExpiry, of: shard, in: family, at: place.index,
             &context)
         try setKey(key, accessed.record, of: shard, in: family, at: place.index, &context)
+        guard accessed.isWritten else { return }
         if accessed.wasExpired { try recordChange(.expire, of: key, in: shard, at: place.index, &context) }
         if accessed.record != nil || !accessed.wasExpired {
             try recordChange(

@@ -114,9 +114,10 @@ public struct GroupMachine: StateMachine {
                 let (key, value) = (Borrowed(rebasing: command[put.key]), Borrowed(rebasing: command[put.value]))
                 return try write(to: key, put.stamp, at: entry.index, in: &context) {
                     (machine, place, context) throws(EngineError) in
-                    try machine.put(key, value, at: place, &context).map {
-                        put.isTransaction ? .transacted(CommandOutcome(Self.replaced, time: place.now)) : .key($0)
-                    }
+                    let result = try machine.put(key, value, at: place, &context)
+                    if case .failure(let refusal) = result { return .failure(refusal) }
+                    guard put.isTransaction else { return .success(machine.answer(.put, at: place)) }
+                    return .success(.transacted(CommandOutcome(Self.replaced, time: place.now)))
                 }
             }
         }
@@ -335,6 +336,7 @@ public struct GroupMachine: StateMachine {
         }
         return switch result {
         case .success(.key(let reply)): .key(reply)
+        case .success(.put(let version)): .put(version: version)
         case .success(.transacted(let outcome)): .transacted(outcome)
         case .success(.forgotten), .success(.spilled): .forgotten
         case .failure(let refusal): .refused(refusal)

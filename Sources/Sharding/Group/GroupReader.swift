@@ -226,7 +226,7 @@ public struct GroupReader {
                 guard !keysOnly else { return }
                 let type = KeyRows.type(ofFlags: value.first)
                 if type == .string { pair.value = Array(KeyRows.value(ofRecord: value)) } else { pair.type = type.name }
-                if withExpiry { pair.expiry = expiry ?? .max }
+                if withExpiry { (pair.expiry, pair.version) = (expiry ?? .max, KeyRows.version(ofRecord: value)) }
             }
             if isShown == nil { break }
             if let expiry {

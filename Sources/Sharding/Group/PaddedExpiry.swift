@@ -54,16 +54,20 @@ extension GroupMachine {
         var paddings: [Milliseconds: PaddedExpiry] = [:]
         var stored: Set<[UInt8]> = []
         var unpadded: [Milliseconds] = []
+        let bounds = timeBounds ?? TimeBounds(exactly: place.now)
+        var renewedTTLs: [[UInt8]: Milliseconds] = [:]
         for accessed in keys {
             let key: [UInt8] = accessed.key
             let row: [UInt8]? = try context.get(place.family, KeyRows.key(KeyRows.padding, key))
             if row != nil { stored.insert(key) }
             guard let expiry = accessed.storedExpiry else { continue }
+            var remaining = expiry - min(expiry, place.now)
             if let padding = try row.map(PaddedExpiry.init(row:)), padding.expiry == expiry {
-                paddings[expiry] = padding
+                (paddings[expiry], remaining) = (padding, padding.remaining(at: bounds))
             } else {
                 unpadded.append(expiry)
             }
+            renewedTTLs[key] = accessed.renewedUntil.map { max(remaining, $0 - min($0, bounds.latest)) }
         }
         for command in transaction.flattenedCommands {
             if case .until(let expiry)? = command.expiry { unpadded.append(expiry) }
@@ -77,7 +81,11 @@ extension GroupMachine {
         for expiry in unpadded { paddings[expiry] = nil }
         for accessed in keys where accessed.isChanged {
             let key: [UInt8] = accessed.key
-            let padding: PaddedExpiry? = accessed.record?.end.flatMap { paddings[$0] }
+            var padding: PaddedExpiry? = accessed.record?.end.flatMap { paddings[$0] }
+            // A trim must keep both the old TTL and the renewed one, whichever had the later padded expiry.
+            if let expiry = padding?.expiry, let ttl = renewedTTLs[key] {
+                padding = PaddedExpiry(expiry: expiry, ttl: ttl, process: bounds.process, monotonic: bounds.monotonic)
+            }
             guard padding != nil || stored.contains(key) else { continue }
             try setRow(
                 place.shard, place.family, KeyRows.key(KeyRows.padding, key), padding?.encoded, at: place.index,

@@ -13,6 +13,11 @@ public enum SessionAnswer: Sendable, Equatable {
     case forgotten
     /// The result is in a `ShardRows.result` row.
     case spilled
+    /// Replaces `.key(.put)` from cluster version 5 on.
+    case put(version: UInt64)
+
+    /// This code and the higher ones stand for a put whose version is 0 to 127 above that of the previous result.
+    private static let nearPutCode: UInt8 = 128
 
     var isOfDelete: Bool { if case .key(.deleted) = self { true } else { false } }
 
@@ -28,19 +33,36 @@ public enum SessionAnswer: Sendable, Equatable {
 
     fileprivate var isSpilled: Bool { if case .spilled = self { true } else { false } }
 
+    private var version: UInt64? { if case .put(let version) = self { version } else { nil } }
+
+    private static func nearCode(of version: UInt64, after previous: UInt64?) -> UInt8? {
+        guard let previous, version >= previous, version - previous <= UInt8.max - nearPutCode else { return nil }
+        return nearPutCode + UInt8(version - previous)
+    }
+
+    fileprivate func versionBytes(after previous: SessionAnswer?) -> Int {
+        guard let version, Self.nearCode(of: version, after: previous?.version) == nil else { return 0 }
+        return varintBytes(version)
+    }
+
+    /// Without `versionBytes`.
     fileprivate var encodedBytes: Int {
         switch self {
         case .key(.appended(let length)): return 1 + varintBytes(UInt64(length))
-        case .key, .forgotten, .spilled: return 1
+        case .key, .put, .forgotten, .spilled: return 1
         case .transacted(let outcome):
             var writer = ByteWriter(reserving: outcome.payloadBytes)
-            encode(to: &writer)
+            encode(to: &writer, after: nil)
             return writer.bytes.count
         }
     }
 
-    fileprivate func encode(to writer: inout ByteWriter) {
+    fileprivate func encode(to writer: inout ByteWriter, after previous: SessionAnswer?) {
         switch self {
+        case .put(let version):
+            if let code = Self.nearCode(of: version, after: previous?.version) { return writer.byte(code) }
+            writer.byte(9)
+            writer.varint(version)
         case .key(let reply): reply.encode(to: &writer)
         case .transacted(let outcome):
             writer.byte(6)
@@ -50,12 +72,16 @@ public enum SessionAnswer: Sendable, Equatable {
         }
     }
 
-    fileprivate init(from reader: inout ByteReader) throws(CodingError) {
+    fileprivate init(from reader: inout ByteReader, after previous: SessionAnswer?) throws(CodingError) {
         let code = try reader.byte()
         switch code {
         case 6: self = .transacted(try CommandOutcome(from: &reader))
         case 7: self = .forgotten
         case 8: self = .spilled
+        case 9: self = .put(version: try reader.varint())
+        case Self.nearPutCode...:
+            guard let base = previous?.version, base < .max - UInt64(code) else { throw CodingError("session row") }
+            self = .put(version: base + UInt64(code - Self.nearPutCode))
         default:
             guard let reply = try KeyReply(code: code, from: &reader) else { throw CodingError("session row") }
             self = .key(reply)
@@ -120,7 +146,7 @@ public struct SessionRow: Sendable, Equatable {
         if let answer = answer(to: stamp.sequence) { return .answered(answer) }
         guard stamp.sequence >= lowest else { return .forgotten }
         let (before, bound) = (lowest, min(stamp.lowestUnanswered, stamp.sequence))
-        // Acknowledgements shrink the row, apart from two varints that may grow.
+        // Acknowledgements shrink the row, apart from three varints that may grow.
         if encodedBytes > SessionLimits.answerBytesMax * 3 / 4 {
             let (floor, removed) = (max(lowest, bound), bound > lowest ? position(of: bound) : 0)
             let bytes = headerBytes(lowest: floor, count: answers.count - removed) + answerBytes(dropping: removed)
@@ -169,12 +195,14 @@ public struct SessionRow: Sendable, Equatable {
     private func answerBytes(dropping count: Int) -> Int {
         guard count < answers.count else { return 0 }
         let dropped = (0..<count).reduce(0) { $0 + gapBytes(at: $1) + answers[$1].reply.encodedBytes }
-        return answerBytes - dropped - gapBytes(at: count) + varintBytes(answers[count].sequence)
+        let firstBytes = varintBytes(answers[count].sequence) + answers[count].reply.versionBytes(after: nil)
+        return answerBytes - dropped - gapBytes(at: count) + firstBytes
     }
 
-    /// A sequence number is stored as its distance from the previous one.
+    /// The bytes that depend on the previous answer: sequence numbers and versions are stored as distances from it.
     private func gapBytes(at index: Int) -> Int {
         varintBytes(answers[index].sequence &- (index == 0 ? 0 : answers[index - 1].sequence))
+            + answers[index].reply.versionBytes(after: index == 0 ? nil : answers[index - 1].reply)
     }
 
     private func headerBytes(lowest: UInt64, count: Int) -> Int {
@@ -195,11 +223,11 @@ public struct SessionRow: Sendable, Equatable {
         writer.varint(end)
         writer.varint(lowest)
         writer.varint(answers.count)
-        var previous: UInt64 = 0
+        var previous: (sequence: UInt64, reply: SessionAnswer?) = (0, nil)
         for answer in answers {
-            writer.varint(answer.sequence - previous)
-            previous = answer.sequence
-            answer.reply.encode(to: &writer)
+            writer.varint(answer.sequence - previous.sequence)
+            answer.reply.encode(to: &writer, after: previous.reply)
+            previous = (answer.sequence, answer.reply)
         }
     }
 
@@ -214,7 +242,7 @@ public struct SessionRow: Sendable, Equatable {
         var sequence: UInt64 = 0
         for _ in 0..<(try reader.count()) {
             sequence &+= try reader.varint()
-            insert(try SessionAnswer(from: &reader), sequence, at: answers.count)
+            insert(try SessionAnswer(from: &reader, after: answers.last?.reply), sequence, at: answers.count)
         }
         try reader.finish()
     }

@@ -140,7 +140,8 @@ struct KeyModel {
             return .number(before + number)
         case .limit(let lifetime, let condition):
             guard let before = held, isAllowed(end(lifetime), after: before.end, condition) else { return .done(false) }
-            held = Held(value: before.value, end: end(lifetime))
+            let keepsExpiry = condition.contains(.renewal) && end(lifetime) ?? .max < before.end ?? .max
+            held = Held(value: before.value, end: keepsExpiry ? before.end : end(lifetime))
             return .done(true)
         case .delete(let condition):
             guard held != nil, condition.holds(of: held) == true else { return .done(false) }

@@ -44,15 +44,15 @@ class SimulatedHost: PipelineHost, @unchecked Sendable {
     var clusterID: [UInt8] { node.directory.cluster }
     var address: String { node.address }
 
-    func forward(_ request: ForwardedRequest, done: @escaping @Sendable (KvResponse.Result) -> Void) {
+    func forward(_ request: ForwardedRequest, done: @escaping @Sendable (KvResponse) -> Void) {
         emit { world, node in
-            try world.forward(request, from: node) { result in
-                if request.needsOutcome, case .failed(let error) = result,
+            try world.forward(request, from: node) { response in
+                if request.needsOutcome, case .failed(let error) = response.result,
                     error.message.hasPrefix("the session expired")
                 {
                     self.hasLackedSession = true
                 }
-                done(result)
+                done(response)
             }
         }
     }

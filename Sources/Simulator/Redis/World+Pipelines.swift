@@ -78,7 +78,7 @@ extension World {
         }
     }
 
-    mutating func forward(_ request: ForwardedRequest, from node: Int, done: @escaping (KvResponse.Result) -> Void)
+    mutating func forward(_ request: ForwardedRequest, from node: Int, done: @escaping (KvResponse) -> Void)
         throws
     {
         guard let client = nodes[node].frontEnd?.forwarder else { return }

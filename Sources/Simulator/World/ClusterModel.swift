@@ -92,6 +92,10 @@ struct ClusterModel {
             return write(
                 [KeyStep(key, .read)], .write(operation), ClusterHistory.Stamp(stamp), reply, .written(answered), at: 0,
                 entry.index, of: gid)
+        case (.write(let key, let operation, let stamp?), .put):
+            return write(
+                [KeyStep(key, .read)], .write(operation), ClusterHistory.Stamp(stamp), reply, .written(.put), at: 0,
+                entry.index, of: gid)
         case (.transact(let transaction, let stamp?), .transacted(let answered)):
             return write(
                 transaction.steps, ObservedOperation.Call(transaction), ClusterHistory.Stamp(stamp), reply,
@@ -203,6 +207,15 @@ struct ClusterModel {
             versions[key] = (versions[key]?.version ?? 0, true)
             rewritten.insert(key)
         }
+        if case .put(let version) = reply {
+            let key = steps[0].key
+            guard version > max(versions[key]?.version ?? 0, lostVersions[key] ?? 0) else {
+                return .objection("entry \(index) puts version \(version), which is not above the earlier ones")
+            }
+            versions[key] = (version, false)
+            rewritten.insert(key)
+            return nil
+        }
         guard case .transacted(let outcome) = reply else {
             if case .key(let answer) = reply, answer.hasChanged { wrote(steps[0].key) }
             return nil
@@ -216,6 +229,7 @@ struct ClusterModel {
                 switch step.action {
                 case .rename(let other, _), .copy(let other, _): wrote(other)
                 case .check: continue
+                case .limit(_, let condition) where condition.contains(.renewal): continue
                 case .deleteAll, .deleteRange:
                     for name in versions.keys where name.starts(with: step.key) && values[name] == nil { wrote(name) }
                 default: break

@@ -41,7 +41,7 @@ extension World {
     private mutating func stepsOnKeyThatEnds(_ value: [UInt8]) -> [KeyAction] {
         let lifetime = KeyLifetime.lasts(delay(pick([20, 400, 3_000])))
         let (seven, ten) = (Array("7".utf8), Array("10".utf8))
-        return switch Int.random(in: 0..<18, using: &random) {
+        return switch Int.random(in: 0..<(initialVersion.supports(.renewals) ? 22 : 18), using: &random) {
         case 0..<4: [.read]
         case 4: [.set(value: value, lifetime), .read]
         case 5: [.set(value: value, if: .absent, lifetime), .append(value), .read]
@@ -56,7 +56,8 @@ extension World {
         case 14: [.limit(lifetime, if: LifetimeCondition(rawValue: UInt8(pick([1, 2, 4, 8])))), .read]
         case 15: [.overwrite(from: 3, value), .read]
         case 16: [.addDecimal(Array("1.5".utf8)), .read]
-        default: [.delete(), .read]
+        case 17: [.delete(), .read]
+        default: [.read, .limit(lifetime, if: .renewal), .read]
         }
     }
 
@@ -265,10 +266,12 @@ extension World {
             schedule(id, operation, client, at: until)
             return
         case .done(let result):
-            if case .forward(_, let done) = operation.kind { return done(result) }
+            if case .forward(_, let done) = operation.kind {
+                return done(KvResponse(result, version: operation.call.version))
+            }
             try finish(id, operation, result, client)
         case .failed(let failure):
-            if case .forward(_, let done) = operation.kind { return done(.failed(KvError(failure))) }
+            if case .forward(_, let done) = operation.kind { return done(KvResponse(id: 0, KvError(failure))) }
             try finish(id, failure, client)
         }
     }

@@ -13,6 +13,8 @@ struct ExpiryModel {
         var ttl: Milliseconds
         var sentAt: UInt64
         var executedAt: UInt64
+        /// The key may have had a longer TTL.
+        var isRenewal: Bool = false
     }
 
     var promises: [ShardID: [Promise]] = [:]
@@ -134,14 +136,28 @@ extension World {
         guard outcome.isCarriedOut, case .transact(let requested) = history.operations[id].call else { return }
         for (index, answer) in outcome.answers.enumerated() where answer.cameAbout {
             let step: KeyStep = effective.steps[index]
-            if step.command.expiry != nil { expiries.promises[shard]?.removeAll { $0.key == step.key } }
+            let isRenewal = if case .limit(_, .renewal) = step.action { true } else { false }
+            if step.command.expiry != nil, !isRenewal { expiries.promises[shard]?.removeAll { $0.key == step.key } }
             guard case .lasts(let ttl)? = requested.steps[index].command.expiry,
                 case .lasts(let padded)? = step.command.expiry
             else { continue }
+            var expiry = outcome.time + padded
+            if isRenewal {
+                guard let before = model.values[step.key]?.end else { continue }
+                expiry = max(expiry, before)
+                movePromises(of: step.key, in: shard, from: before, to: expiry)
+            }
             expiries.promises[shard, default: []].append(
                 ExpiryModel.Promise(
-                    key: step.key, expiry: outcome.time + padded, ttl: ttl, sentAt: history.operations[id].beganAt,
-                    executedAt: now))
+                    key: step.key, expiry: expiry, ttl: ttl, sentAt: history.operations[id].beganAt, executedAt: now,
+                    isRenewal: isRenewal))
+        }
+    }
+
+    private mutating func movePromises(of key: [UInt8], in shard: ShardID, from old: Milliseconds, to new: Milliseconds)
+    {
+        for (index, promise) in (expiries.promises[shard] ?? []).enumerated() where promise.key == key {
+            if promise.expiry == old { expiries.promises[shard]?[index].expiry = new }
         }
     }
 
@@ -151,9 +167,7 @@ extension World {
             let subject = subjects.first(where: { names($0).contains(key) })
         else { return }
         note(nil, "the expiry of \(String(decoding: key, as: UTF8.self)) is trimmed by \(before - expiry) ms")
-        if let index = expiries.promises[shard]?.firstIndex(where: { $0.key == key && $0.expiry == before }) {
-            expiries.promises[shard]?[index].expiry = expiry
-        }
+        movePromises(of: key, in: shard, from: before, to: expiry)
         model.setExpiry(of: key, to: expiry)
         // A leader can answer later entries before any replica has written this one.
         noteWritten(subject, [key], began: 0)
@@ -182,7 +196,8 @@ extension World {
             groups[nodes[node].group].ailing == nil, !expiries.stalled.contains(shard)
         else { return }
         for case (let step, .value(_, let expiry?, _)) in zip(read.steps, outcome.answers) {
-            guard let promise = expiries.promises[shard]?.first(where: { $0.key == step.key && $0.expiry == expiry }),
+            guard let promise = expiries.promises[shard]?.last(where: { $0.key == step.key && $0.expiry == expiry }),
+                !promise.isRenewal,
                 now > max(promise.executedAt, options.faultyTime, wakesAt) + promise.ttl + Self.latenessMax
             else { continue }
             try violate("a key with a TTL of \(promise.ttl) ms is read \(now - promise.executedAt) ms after it was set")

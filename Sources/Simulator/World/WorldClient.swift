@@ -9,7 +9,7 @@ final class WorldClient {
             case write(key: [UInt8], KeyOperation)
             case transact(KvTransaction)
             case close(ShardID, token: [UInt8])
-            case forward(ForwardedRequest, (KvResponse.Result) -> Void)
+            case forward(ForwardedRequest, (KvResponse) -> Void)
         }
 
         var kind: Kind

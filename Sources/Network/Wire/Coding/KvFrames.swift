@@ -269,7 +269,7 @@ extension KeyOperation {
 extension KvResponse {
     /// Values, pages and the results of writes. `nil`: something else, which the generated code is to read.
     fileprivate init?(plain bytes: UnsafeRawBufferPointer) {
-        var id: UInt64 = 0
+        var (id, version) = (UInt64(0), UInt64(0))
         var result: Result?
         var reader = ProtobufReader(bytes)
         do throws(CodingError) {
@@ -277,7 +277,7 @@ extension KvResponse {
                 switch (field.number, field.type) {
                 case (1, .varint): id = try reader.varint()
                 case (10...14, .bytes):
-                    guard result == nil, let found = try Self.result(field.number, try reader.blob()) else {
+                    guard result == nil, let found = try Self.result(field.number, try reader.blob(), &version) else {
                         return nil
                     }
                     result = found
@@ -294,18 +294,32 @@ extension KvResponse {
             return nil
         }
         guard let result else { return nil }
-        self.init(id: id, result)
+        self.init(id: id, result, version: version)
     }
 
-    /// Returns `nil` unless every pair has only a key and a value.
+    private static func pair(_ bytes: UnsafeRawBufferPointer) throws(CodingError) -> KvPair? {
+        var pair = KvPair(key: [], value: [])
+        var reader = ProtobufReader(bytes)
+        while let field = try reader.next() {
+            switch (field.number, field.type) {
+            case (1, .bytes): pair.key = Array(try reader.blob())
+            case (2, .bytes): pair.value = Array(try reader.blob())
+            case (5, .varint): pair.version = try reader.varint()
+            default: return nil
+            }
+        }
+        return pair
+    }
+
+    /// Returns `nil` unless every pair has only a key, a value and a version.
     static func page(_ bytes: UnsafeRawBufferPointer) throws(CodingError) -> Result? {
         var (pairs, more) = ([KvPair](), false)
         var reader = ProtobufReader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .bytes):
-                guard let pair = PlainFields(try reader.blob()), pair.third == nil else { return nil }
-                pairs.append(KvPair(key: pair.first ?? [], value: pair.second ?? []))
+                guard let pair = try pair(try reader.blob()) else { return nil }
+                pairs.append(pair)
             case (2, .varint): more = try reader.varint() != 0
             default: return nil
             }
@@ -313,13 +327,16 @@ extension KvResponse {
         return .page(pairs: pairs, more: more)
     }
 
-    private static func result(_ number: UInt64, _ bytes: UnsafeRawBufferPointer) throws(CodingError) -> Result? {
+    private static func result(_ number: UInt64, _ bytes: UnsafeRawBufferPointer, _ version: inout UInt64)
+        throws(CodingError) -> Result?
+    {
         var count: UInt64 = 0
         var value: [UInt8] = []
         var reader = ProtobufReader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
-            case (1, .varint) where number != 11: count = try reader.varint()
+            case (1, .varint) where number == 11, (3, .varint) where number == 10: version = try reader.varint()
+            case (1, .varint): count = try reader.varint()
             case (2, .bytes) where number == 10: value = Array(try reader.blob())
             default: return nil
             }
@@ -337,13 +354,14 @@ extension KvResponse {
         message.field(1, id)
         switch result {
         case .value(let value):
-            message.field(10, expecting: (value?.count ?? 0) + 4) {
+            message.field(10, expecting: (value?.count ?? 0) + 8) {
                 $0.field(1, value != nil)
                 $0.field(2, value ?? [])
+                $0.field(3, version)
             }
         case .written(let reply):
             switch reply {
-            case .put: message.field(11) { _ in }
+            case .put: message.field(11) { $0.field(1, version) }
             case .appended(let length): message.field(12) { $0.field(1, UInt64(length)) }
             case .deleted(let existed): message.field(13) { $0.field(1, existed) }
             case .compared(let succeeded): message.field(14) { $0.field(1, succeeded) }
@@ -351,11 +369,12 @@ extension KvResponse {
         case .page(let pairs, let more):
             message.field(15, expecting: payloadBytes) { page in
                 for pair in pairs {
-                    page.field(1, expecting: pair.key.count + pair.value.count + 4) {
+                    page.field(1, expecting: pair.key.count + pair.value.count + 8) {
                         $0.field(1, pair.key)
                         $0.field(2, pair.value)
                         $0.field(3, pair.expiry)
                         if let type = pair.type { $0.field(4, type) }
+                        $0.field(5, pair.version)
                     }
                 }
                 page.field(2, more)

@@ -647,7 +647,7 @@ public nonisolated struct Flotilla_V1_KeyRecord: Sendable {
   /// In Unix milliseconds of the shard's time; 0: it doesn't end.
   public var endMs: UInt64 = 0
 
-  /// Grows with every write to the key, wherever its shard is. 0: it was written before there were versions.
+  /// Grows with every write to the key except a renewal, wherever its shard is. 0: it was written before there were versions.
   public var version: UInt64 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -987,8 +987,8 @@ public nonisolated struct Flotilla_V1_LimitKey: Sendable {
 
   public var ifEarlier: Bool = false
 
-  /// Makes the step a renewal. It only lengthens the TTL of a live key that has one, and needs `lifetime.milliseconds`.
-  /// The key keeps its version, and watchers get no event. Before cluster version 5, it counts as a write instead.
+  /// Makes the step a renewal: it never shortens the TTL, the key keeps its version, and watchers get no event.
+  /// `done` is false if the key is absent. Before cluster version 5, this field is ignored.
   public var renewal: Bool = false
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -1136,7 +1136,7 @@ public nonisolated struct Flotilla_V1_Pair: Sendable {
   /// In a scan with values: "hash", "list", "set", "zset" or "stream" for a collection, whose value is empty.
   public var type: String = String()
 
-  /// In a scan with values: see `KeyRecord.version`.
+  /// In a Scan or ScanRange with values: see `KeyRecord.version`.
   public var version: UInt64 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()

@@ -148,7 +148,7 @@ extension KvResponse {
                 .page(
                     pairs: page.pairs.map { row in
                         var pair: KvPair = KvPair(key: row.key.array, value: row.value.array)
-                        pair.expiry = row.endMs
+                        (pair.expiry, pair.version) = (row.endMs, row.version)
                         pair.type = row.type.isEmpty ? nil : row.type
                         return pair
                     }, more: page.more)
@@ -163,7 +163,7 @@ extension KvResponse {
             case .error(let error): .failed(KvError(error))
             case nil: Self.unknownResult
             }
-        self.init(id: wire.id, result)
+        self.init(id: wire.id, result, version: max(wire.get.version, wire.put.version))
     }
 
     private static let unknownResult = Result.failed(
@@ -175,6 +175,7 @@ extension KvResponse {
         switch result {
         case .value(let value):
             wire.get.found = value != nil
+            wire.get.version = version
             if let value { wire.get.value = Data(value) }
         case .page(let pairs, let more):
             wire.scan.more = more
@@ -183,6 +184,7 @@ extension KvResponse {
                 row.key = Data(pair.key)
                 row.value = Data(pair.value)
                 row.endMs = pair.expiry
+                row.version = pair.version
                 row.type = pair.type ?? ""
                 return row
             }
@@ -199,7 +201,7 @@ extension KvResponse {
             }
         case .written(let reply):
             switch reply {
-            case .put: wire.put = Flotilla_V1_PutResult()
+            case .put: wire.put.version = version
             case .appended(let length): wire.append.length = UInt64(length)
             case .deleted(let existed): wire.delete.existed = existed
             case .compared(let succeeded): wire.compareAndSet.succeeded = succeeded

@@ -61,6 +61,7 @@ extension KeyAction {
             if limit.ifItHasEnd { condition.insert(.hasEnd) }
             if limit.ifLater { condition.insert(.grows) }
             if limit.ifEarlier { condition.insert(.shrinks) }
+            if limit.renewal { condition.insert(.renewal) }
             self = .limit(lifetime, if: condition)
         case .rename(let other): self = .rename(to: other.key.array, replaces: other.replaces)
         case .copy(let other): self = .copy(to: other.key.array, replaces: other.replaces)
@@ -109,6 +110,7 @@ extension KeyAction {
             limit.ifItHasEnd = condition.contains(.hasEnd)
             limit.ifLater = condition.contains(.grows)
             limit.ifEarlier = condition.contains(.shrinks)
+            limit.renewal = condition.contains(.renewal)
             return .limit(limit)
         case .rename(let key, let replaces): return .rename(other(key, replaces))
         case .copy(let key, let replaces): return .copy(other(key, replaces))
