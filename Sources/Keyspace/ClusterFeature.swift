@@ -59,6 +59,8 @@ package enum ClusterFeature: CaseIterable, Sendable {
     case compressedArchives
     /// The backup schedule records the hosts' checks of its target, requested backups, and retention by age.
     case backupChecks
+    /// Interests have an owner and can be released, and each one loses its history separately.
+    case fairWatches
 
     /// The cluster version that introduced the feature.
     package var version: ClusterVersion {
@@ -70,6 +72,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .largeResults, .scriptConfirmation, .requestBudgets, .scriptTimes, .writeAllowances: .v4
         case .collectionMaintenance, .scriptBatches, .wakeBatches, .keyspaceNotifications: .v4
         case .shardClockRestarts, .placementBySize, .hostSettings, .compressedArchives, .backupChecks: .v5
+        case .fairWatches: .v5
         }
     }
 
@@ -108,6 +111,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .hostSettings: "changing the cluster's settings"
         case .compressedArchives: "a compressed backup"
         case .backupChecks: "this change of the backup schedule"
+        case .fairWatches: "releasing a watched key"
         }
     }
 }

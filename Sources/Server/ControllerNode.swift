@@ -48,7 +48,7 @@ public final class ControllerNode: Sendable {
         let status = StatusService(node: node) { _, _, _ in }
         let controller: ControllerService = ControllerService(node: node, desk: desk, monitor: monitor)
         let placement = makePlacement(ControllerHandle(service: controller, activator: activator))
-        let watches = WatchHub(pipeline)
+        let watches = WatchHub(pipeline) { node.knownVersion }
         let pages = status.pages(memory: memory, watches: watches)
         listener = try await GRPCListener(
             endpoint, tls: options.tls,

@@ -138,7 +138,9 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
     func settle() throws {
         for _ in 0..<10_000 where !tasks.isEmpty || isLeader && !forwarded.isEmpty {
             for (request, done) in isLeader ? exchange(&forwarded, with: []) : [] {
-                pipeline.handle([KvRequest(id: 0, config: 1, body: request.attempt(in: nil))], reply: Sink(done))
+                pipeline.handle(
+                    [KvRequest(id: 0, config: 1, body: request.attempt(in: nil))],
+                    reply: Sink(caller: Caller(.node, origin: .unknown), done))
             }
             try step()
         }

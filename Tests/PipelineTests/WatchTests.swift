@@ -1,3 +1,4 @@
+import FlotillaAuth
 import FlotillaPipeline
 import FlotillaSharding
 import FlotillaTestTraits
@@ -11,9 +12,11 @@ private final class TestWatch: @unchecked Sendable {
     private var watcher: Watcher?
     private var isAwake = false
 
-    init(_ node: TestNode, _ hub: WatchHub, _ target: WatchTarget, _ start: Watcher.Start) {
+    init(_ node: TestNode, _ hub: WatchHub, _ target: WatchTarget, _ start: Watcher.Start, as user: Principal) {
         (self.node, self.hub) = (node, hub)
-        watcher = Watcher(target, from: start, for: Caller(origin: .unknown)) { [weak self] in self?.isAwake = true }
+        watcher = Watcher(target, from: start, for: Caller(user, origin: .unknown)) { [weak self] in
+            self?.isAwake = true
+        }
         watcher.map(hub.open)
     }
 
@@ -57,8 +60,10 @@ private final class TestWatch: @unchecked Sendable {
             hub = WatchHub(node.pipeline)
         }
 
-        func open(_ target: WatchTarget = .prefix(""), _ start: Watcher.Start = .now) -> TestWatch {
-            TestWatch(node, hub, target, start)
+        func open(_ target: WatchTarget = .prefix(""), _ start: Watcher.Start = .now, as user: Principal = .anonymous)
+            -> TestWatch
+        {
+            TestWatch(node, hub, target, start, as: user)
         }
 
         func started(_ target: WatchTarget = .prefix("")) throws -> TestWatch {
@@ -81,6 +86,25 @@ private final class TestWatch: @unchecked Sendable {
                 try node.apply(GroupCommand.passTime.proposal)
                 try watch?.read()
             }
+        }
+
+        /// Waits out the retries of a registration.
+        func refusal(of target: WatchTarget, as user: Principal = .anonymous) throws -> String? {
+            let watch = open(target, as: user)
+            for _ in 0..<6 {
+                if let error = try watch.error() {
+                    watch.close()
+                    return error.message
+                }
+                if watch.updates.isEmpty { try pass(seconds: 1) }
+            }
+            #expect(!watch.updates.isEmpty)
+            return nil
+        }
+
+        /// The node's feed gets none of it before the end.
+        func flood(_ prefix: String, count: Int = 100) throws {
+            for number in 0..<count { try node.put("\(prefix)\(number)", String(repeating: "v", count: 400)) }
         }
     }
 
@@ -219,7 +243,7 @@ private final class TestWatch: @unchecked Sendable {
         let rig = try Rig()
         let (idle, busy) = try (rig.started(.key("b")), rig.started(.key("c")))
         let old = try idle.token
-        try rig.node.put("c", "1")
+        for key in ["b", "c"] { try rig.node.put(key, "0") }
         busy.close()
         try rig.pass(seconds: 200, reading: idle)
         idle.close()
@@ -232,10 +256,110 @@ private final class TestWatch: @unchecked Sendable {
     @Test func aWatcherWhoseInterestHasLapsedExpires() throws {
         let rig = try Rig()
         let (stalled, active) = try (rig.started(.key("b")), rig.started(.key("c")))
-        try rig.pass(seconds: 90, reading: active)
+        // No timer runs, so the node renews nothing.
+        rig.node.wallTime += 50_000
+        try rig.node.apply(GroupCommand.passTime.proposal)
+        try rig.started(.key("c")).close()
+        rig.node.wallTime += 40_000
+        try rig.node.apply(GroupCommand.passTime.proposal)
         try rig.node.put("b", "unrecorded")
         _ = try rig.started(.key("b"))
         #expect(throws: WatchFailure.expired) { try stalled.read() }
+        #expect(try active.read() == [])
+    }
+
+    @Test(arguments: [1, 30]) func otherTrafficEndsNoQuietWatch(busyTargets: Int) throws {
+        let rig = try Rig { $0.retention.bytes = 30_000 }
+        let busy = try (0..<busyTargets).map { try rig.started(.prefix("{t}\($0)/")) }
+        let (idle, quiet) = try (rig.started(.key("{t}idle")), rig.started(.key("{t}quiet")))
+        let token = try quiet.token
+        try rig.pass(seconds: 2)
+        for round in 0..<2 {
+            for target in 0..<busyTargets { try rig.flood("{t}\(target)/", count: 300 / busyTargets) }
+            try rig.node.put("{t}quiet", "\(round)")
+        }
+        try rig.flood("{t}0/")
+        try rig.node.settle()
+        let reads = rig.node.reads
+        #expect(try quiet.read() == ["put {t}quiet=0", "put {t}quiet=1"] && idle.read() == [])
+        #expect(rig.node.reads == reads, "both still read from the feed")
+        #expect(try rig.resumed(token, .key("{t}quiet")).count == 2)
+        #expect(throws: WatchFailure.expired) { try busy[0].read() }
+        try rig.pass(seconds: 6)
+        #expect(throws: WatchFailure.expired) { try rig.resumed(token, .key("{t}quiet")) }
+        try rig.node.put("{t}idle", "1")
+        #expect(try idle.read() == ["put {t}idle=1"])
+    }
+
+    @Test func aFeedThatMissesADisplacementSkipsNoChange() throws {
+        let rig = try Rig { ($0.retention.bytes, $0.interests.keys) = (30_000, 2) }
+        try rig.started(.prefix("{t}0/")).close()
+        let (lost, other) = try (rig.started(.key("{t}lost")), rig.started(.key("{t}other")))
+        let (retention, shard) = (
+            HistoryRetention(age: 40_000, bytes: 30_000), Slot.shard(of: bytes("{t}"), shardCount: 2)
+        )
+        var limits = InterestLimits.version4
+        limits.keys = 2
+        for (key, change) in [("{t}lost", WatchRegistration.Change.release), ("{t}new", .use(.unrestricted, limits))] {
+            let command = WatchRegistration(.key(key), shards: [shard], retention: retention, change: change)
+            #expect(try rig.node.apply(GroupCommand.watch(command).proposal) == .stepped)
+            rig.node.advance(milliseconds: 200)
+        }
+        for key in ["{t}lost", "{t}other"] { try rig.node.put(key, "1") }
+        try rig.flood("{t}0/")
+        #expect(throws: WatchFailure.expired) { try lost.read() }
+        #expect(try other.read() == ["put {t}other=1"])
+    }
+
+    @Test func aListingOutlastsTheHistoryOfOtherKeys() throws {
+        let rig = try Rig { $0.pageBytes = 1 }
+        for key in ["a", "b", "c", "d"] { try rig.node.put("k{\(key)}", "1") }
+        let (slow, other) = try (rig.open(.prefix("k"), .initial), rig.started(.key("b")))
+        var listed = try slow.read(updates: 2)
+        try rig.node.put("b", "1")
+        try rig.pass(seconds: 100, reading: other)
+        listed += try slow.read()
+        #expect(listed.count == 4 && slow.updates.last?.isCaughtUp == true)
+    }
+
+    @Test func onlyUnusedInterestsAreDisplaced() throws {
+        let rig = try Rig { $0.interests.prefixes = 3 }
+        let (kept, first, second) = try (
+            rig.started(.prefix("a")), rig.started(.prefix("b")), rig.started(.prefix("c"))
+        )
+        // Another node's watcher of the same prefix leaves.
+        let visitor = TestWatch(rig.node, WatchHub(rig.node.pipeline), .prefix("a"), .now, as: .anonymous)
+        try visitor.read()
+        visitor.close()
+        try rig.pass(seconds: 2)
+        #expect(try rig.refusal(of: .prefix("d"))?.contains("limit of 3 watched prefixes") == true)
+        first.close()
+        try rig.pass(seconds: 1)
+        second.close()
+        #expect(try rig.refusal(of: .prefix("d")) == nil)
+        for key in ["a", "b", "c"] { try rig.node.put(key, "1") }
+        #expect(try kept.read() == ["put a=1"] && rig.resumed(second.token, .prefix("c")) == ["put c=1"])
+        #expect(throws: WatchFailure.expired) { try rig.resumed(first.token, .prefix("b")) }
+    }
+
+    @Test(arguments: ["3 watched prefixes", "3 watchers"]) func oneUserCannotTakeAWholeLimit(limit: String) throws {
+        let rig = try Rig { if limit == "3 watchers" { $0.watchersMax = 4 } else { $0.interests.prefixes = 4 } }
+        let mask = SessionMask(high: 1, low: 1)
+        let changes: [AuthChange] = [
+            .addRole("reader", [.read(prefix: [])]), .addUser("kim", nil, roles: ["reader"], mask),
+            .addUser("lee", nil, roles: ["reader"], mask), .addUser("root", nil, roles: ["admin"], mask),
+            .setEnabled(true),
+        ]
+        rig.node.authorizer = try Authorizer(
+            changes.reduce(AuthPolicy()) { try $0.applying($1) }, isConfirmed: true,
+            listener: .init(requiresTLS: true, allowsAnonymous: false))
+        let first = rig.open(.prefix("0"), as: .user("kim"))
+        try first.read()
+        for name in ["1", "2"] { #expect(try rig.refusal(of: .prefix(name), as: .user("kim")) == nil) }
+        #expect(try rig.refusal(of: .prefix("3"), as: .user("kim"))?.contains("one user \(limit)") == true)
+        #expect(try rig.refusal(of: .prefix("3"), as: .user("lee")) == nil)
+        first.close()
+        #expect(try rig.refusal(of: .prefix("4"), as: .user("kim")) == nil)
     }
 
     @Test func aFullDiskDropsTheHistoryAndRefusesWatches() throws {
@@ -258,8 +382,8 @@ private final class TestWatch: @unchecked Sendable {
     }
 
     @Test(.optimizedOnly) func limitsAndOldVersionsAreRefusedWithTheRemedy() throws {
-        let rig = try Rig { $0.watchersMax = 1 }
-        for number in 0..<WatchRegistration.prefixesMax { try rig.started(.prefix("\(number)")).close() }
+        let rig = try Rig(version: .v4) { $0.watchersMax = 1 }
+        for number in 0..<InterestLimits.version4.prefixes { try rig.started(.prefix("\(number)")).close() }
         #expect(try rig.open(.prefix("more")).error()?.message.contains("1024 watched prefixes") == true)
         #expect(try rig.open(.prefix("1")).error()?.message.contains("limit of 1 watchers") == true)
         #expect(try rig.open(.key("")).error()?.code == .invalidArgument)

@@ -212,6 +212,12 @@ def group_log(version):
         log += [(12, 0, 30, 8), (41, 1, "{t}", 1_600, 1 << 20, 1, 0)]
         write()
         log += [(9,), (18, 0, "{t}"), (15, 0, 31), (41, 1, "", 9_000, 600, 1, 0), (20, 1, "k", 0, 1, "x"), (42,)]
+    if version >= 5:
+        # Interests with owners: spared rows, a refusal, a release and a displacement.
+        log += [(43, 1, "{t}", 8_000, 2_000, 1, 0, 1, 7, 1, 1, 99), (43, 0, "k", 8_000, 2_000, 1, 0, 1, 0, 1, 1, 99)]
+        log += [(20, 1, key, 0, 1, "x" * 100) for key in ["k"] + ["{t}busy"] * 20]
+        other = (43, 1, "other", 8_000, 2_000, 1, 0, 1, 0, 1, 1, 99)
+        log += [other, (43, 1, "{t}", 8_000, 2_000, 1, 0, 2), other]
     return log + [(9,)] * 20
 
 

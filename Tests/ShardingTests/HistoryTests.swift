@@ -69,6 +69,27 @@ import Testing
         #expect(try (6...14).contains(together.reader.hashes(0).session.count))
     }
 
+    @Test func sparedRowsDependOnNeitherBatchesNorRestartsAndGoWithTheirInterests() throws {
+        let (together, apart) = try (group(), group())
+        let retention = HistoryRetention(age: 8_000, bytes: 4_000)
+        var commands = [target, .key("quiet")].map {
+            GroupCommand.watch(
+                WatchRegistration($0, shards: [0], retention: retention, change: .use(.init(user: "kim"), .version4)))
+        }
+        #expect(try group().run(commands[0]) == .outOfStep("releasing a watched key needs cluster version 5"))
+        commands.insert(.activateVersion(VersionActivation(.v5, prepared: activationOfVersion3.prepared)), at: 0)
+        commands += (0..<200).map { command($0 % 40 == 0 ? "quiet" : "w", .set(value: Array(repeating: 1, count: $0))) }
+        _ = try together.run(commands)
+        for command in commands {
+            try apart.run(command)
+            try apart.restart()
+        }
+        #expect(try together.reader.hashes(0) == apart.reader.hashes(0))
+        apart.now += 16_000
+        try apart.run(.passTime)
+        #expect(try !apart.reader.hasHistory() && apart.reader.hashes(0).session.count <= 1)
+    }
+
     @Test func unwatchedKeysAndLapsedInterestsLeaveNoRows() throws {
         let group = try group()
         try group.run(command("w", .set(value: [])))

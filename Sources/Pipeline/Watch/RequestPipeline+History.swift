@@ -29,22 +29,29 @@ extension RequestPipeline {
             }
         }
         expiryTimer.include(pages.lazy.filter { $0.status != .notServed }.map { $0.shard })
-        if let target = query.target, !history.unregistered.isEmpty {
-            let entry = registration(of: target, in: history.unregistered, group)
+        if let target = query.target, !history.outdated.isEmpty {
+            let entry = registration(of: target, for: query, in: history.outdated, group)
             if case .register = query.kind { return register(entry, for: request, group) }
             if let entry { group.propose([entry], isUrgent: false) { _, _ in } }
         }
         reply(to: request, .value(HistoryPage.encode(pages)))
     }
 
-    /// Returns `nil` on a full disk. On a small one, all shards together keep a quarter of the write budget, because
-    /// trimmed rows take space until they are compacted.
-    private func registration(of target: WatchTarget, in shards: [ShardID], _ group: any GroupReplica) -> [UInt8]? {
+    /// Returns `nil` on a full disk, and for a release before cluster version 5. On a small disk, all shards together
+    /// keep a quarter of the write budget, because trimmed rows take space until they are compacted.
+    private func registration(
+        of target: WatchTarget, for query: HistoryQuery, in shards: [ShardID], _ group: any GroupReplica
+    ) -> [UInt8]? {
+        let change: WatchRegistration.Change =
+            query.kind == .release(target) ? .release : .use(query.owner, watchLimits.interests)
+        let logsChange = supports(.fairWatches)
+        guard logsChange || change != .release else { return nil }
         guard let budget = group.space.withLedger({ $0.level == .normal ? $0.budgetBytes : nil }) else { return nil }
         var retention = watchLimits.retention
         retention.bytes = min(
             retention.bytes, UInt64(max(Self.retainedBytesMin, budget / 4 / (routes.shardCount ?? 1))))
-        return GroupCommand.watch(WatchRegistration(target, shards: shards, retention: retention)).proposal
+        let command = WatchRegistration(target, shards: shards, retention: retention, change: logsChange ? change : nil)
+        return GroupCommand.watch(command).proposal
     }
 
     private func register(_ entry: [UInt8]?, for request: Request, _ group: any GroupReplica) {

@@ -10,12 +10,14 @@ package final class WatchHub: Sendable {
     private static let tickInterval: UInt64 = 1_000
 
     private let pipeline: RequestPipeline
+    private let controllerVersion: (@Sendable () -> ClusterVersion)?
     private let table: Mutex<WatchTable>
     /// Changed only under the table's lock.
     private let hasTimer: Atomic<Bool> = Atomic(false)
 
-    package init(_ pipeline: RequestPipeline) {
-        self.pipeline = pipeline
+    /// - Parameter controllerVersion: for a controller node, whose pipeline knows no cluster version.
+    package init(_ pipeline: RequestPipeline, controllerVersion: (@Sendable () -> ClusterVersion)? = nil) {
+        (self.pipeline, self.controllerVersion) = (pipeline, controllerVersion)
         table = Mutex(WatchTable(pipeline.watchLimits))
     }
 
@@ -27,7 +29,13 @@ package final class WatchHub: Sendable {
     package func open(_ watcher: Watcher) {
         let invalid = watcher.target.validationError.map { KvError(.invalidArgument, $0) }
         let refusal = invalid ?? pipeline.gateway?.refusal ?? denial(of: watcher, by: pipeline.host.authorizer)
+        let principal = watcher.caller.principal
+        if let user = principal.userName, (try? pipeline.host.authorizer.keyRights(of: principal))?.isAdmin == false {
+            watcher.owner = InterestOwner(user: user)
+        }
+        let isFair = controllerVersion?().supports(.fairWatches) ?? pipeline.supports(.fairWatches)
         let (isOpen, startsTimer) = update { table in
+            table.supportsFairWatches = isFair
             if let refusal { watcher.fail(.error(refusal)) } else { table.add(watcher) }
             return (watcher.failure == nil, !hasTimer.exchange(true, ordering: .relaxed))
         }
@@ -67,8 +75,8 @@ package final class WatchHub: Sendable {
                     if let denial = denial(of: watcher, by: authorizer) { watcher.fail(.error(denial)) }
                 }
                 table.tick()
-                hasTimer.store(!table.watchers.isEmpty, ordering: .relaxed)
-                return (!table.watchers.isEmpty, !table.routes.isEmpty)
+                hasTimer.store(!table.subscriptions.isEmpty, ordering: .relaxed)
+                return (!table.subscriptions.isEmpty, !table.routes.isEmpty)
             }
             guard continues else { return }
             if hasRoutes { pipeline.host.withRoutes { routes in self.update { $0.adopt(routes) } } }

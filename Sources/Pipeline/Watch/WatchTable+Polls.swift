@@ -44,29 +44,20 @@ extension WatchTable {
                 (feeds[page.shard], regroups) = (nil, true)
             }
         }
-        if !expired.isEmpty { expireWatchers(of: expired) }
+        // The history of a watcher's own target may still be complete, which its next read finds out.
+        for watcher in expired.isEmpty ? [] : sortedWatchers {
+            for feed in expired { watcher.detach(from: feed) }
+        }
         guard !regroups else { return regroupPolls() }
         let isBehind = pages.contains { $0.status == .partial }
         let isBusy = !isBehind && pages.reduce(0) { $0 + $1.events.count } >= Self.busyEvents
         poll(destination, finished.shards, turn: finished.turn + (isBehind ? 1 : 0), delay: isBusy ? Self.busyDelay : 0)
     }
 
-    private func expireWatchers(of expired: [ShardFeed]) {
-        for watcher in sortedWatchers {
-            for feed in expired where watcher.isAttached(to: feed.shard) {
-                // A watcher that is ahead of the feed may still be valid.
-                guard watcher.positions[feed.shard] ?? feed.end > feed.end else {
-                    watcher.fail(.expired)
-                    break
-                }
-                watcher.detach(from: feed)
-            }
-        }
-    }
-
     private mutating func append(_ page: HistoryPage, to feed: ShardFeed) {
         for target in page.lapsed {
             for watcher in subscriptions[target]?.watchers ?? [] { watcher.detach(from: feed) }
+            renew(target, within: 0)
         }
         var (notified, previous) = (Set<WatchTarget>(), WatchTarget?.none)
         for event in page.events {

@@ -77,9 +77,13 @@ extension WatchTable {
             HistoryQuery.Cursor($0, position(of: watcher, in: $0))
         }
         (watcher.isReading, watcher.readTurn) = (true, watcher.readTurn + 1)
-        let call = Call(purpose: .read(watcher), destination: destination, query: HistoryQuery(kind, cursors))
-        reads[destination, default: (0, [])].queue.append(call)
-        sendReads(to: destination)
+        let query = HistoryQuery(kind, cursors, owner: owner(watcher))
+        enqueue(Call(purpose: .read(watcher), destination: destination, query: query))
+    }
+
+    mutating func enqueue(_ call: Call) {
+        reads[call.destination, default: (0, [])].queue.append(call)
+        sendReads(to: call.destination)
     }
 
     private mutating func sendReads(to destination: Destination) {
@@ -92,19 +96,24 @@ extension WatchTable {
     }
 
     mutating func finishRead(_ call: Call, of watcher: Watcher, _ result: Result<[HistoryPage], KvError>) {
-        reads[call.destination]?.running -= 1
         switch result {
         case .success(let pages):
             guard watcher.failure == nil else { break }
             unread.store(pages, of: call.query.kind, for: watcher.id, bytesMax: limits.unreadBytes)
             watcher.isReading = false
             watcher.wake()
-        case .failure(let error):
-            watcher.fail(.error(error))
-            // Each queued read would wait for the same timeout.
-            if error.code == .unavailable {
-                for queued in reads[call.destination]?.queue ?? [] { queued.watcher?.fail(.error(error)) }
-            }
+        case .failure(let error)
+        where error.code == .failedPrecondition && supportsFairWatches && watcher.retriesLeft > 0:
+            (watcher.isRefused, watcher.retriesLeft) = (true, watcher.retriesLeft - 1)
+        case .failure(let error): watcher.fail(.error(error))
+        }
+    }
+
+    mutating func startNextRead(after call: Call, _ result: Result<[HistoryPage], KvError>) {
+        reads[call.destination]?.running -= 1
+        // Each queued read would wait for the same timeout.
+        if case .failure(let error) = result, error.code == .unavailable {
+            for queued in reads[call.destination]?.queue ?? [] { queued.watcher?.fail(.error(error)) }
         }
         sendReads(to: call.destination)
     }

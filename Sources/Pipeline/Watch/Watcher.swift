@@ -12,7 +12,7 @@ package enum WatchFailure: Error, Sendable, Equatable {
 ///
 ///     unregistered ──> detached: reads from the leader ──> attached: reads from the node's `ShardFeed`
 ///                          ^                                   │
-///                          └── too slow, or due for renewal ───┘
+///                          └── too slow, or lapse of interest ─┘
 package final class Watcher: @unchecked Sendable {
     package enum Start: Sendable {
         case now
@@ -28,6 +28,7 @@ package final class Watcher: @unchecked Sendable {
     /// `nil` once the node has a shard map to interpret it.
     var start: Start?
     var id: UInt64 = 0
+    var owner: InterestOwner = .unrestricted
     var shards: Range<Int> = 0..<0
     var unregistered: Set<ShardID> = []
     var detached: Set<ShardID> = []
@@ -35,6 +36,9 @@ package final class Watcher: @unchecked Sendable {
     var positions: [ShardID: HistoryPosition] = [:]
     var listing: WatchToken.Listing?
     var isReading: Bool = false
+    /// A limit has refused its registration, which the next tick repeats.
+    var isRefused: Bool = false
+    var retriesLeft: Int = WatchLimits.registrationRetriesMax
     /// Rotate its shards, so that a busy one starves no other.
     var (readTurn, feedTurn): (Int, Int) = (0, 0)
     var isCaughtUp: Bool = false

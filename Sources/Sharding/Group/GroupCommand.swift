@@ -199,7 +199,7 @@ public enum GroupCommand: Sendable, Equatable {
             writer.blob(key)
         case .passTime: writer.byte(9)
         case .watch(let registration):
-            writer.byte(41)
+            writer.byte(registration.change == nil ? 41 : 43)
             registration.encode(to: &writer)
         case .discardHistory: writer.byte(42)
         case .storePolicy(let policy):
@@ -276,7 +276,7 @@ public enum GroupCommand: Sendable, Equatable {
             self = .activate(shard, activation)
         case 8: self = .reject(try epoch(&reader))
         case 9: self = .passTime
-        case 41: self = .watch(try WatchRegistration(from: &reader))
+        case 41, 43: self = .watch(try WatchRegistration(from: &reader, hasChange: tag == 43))
         case 42: self = .discardHistory
         case 40: self = .storePolicy(try AuthPolicy(encoded: try reader.blob()))
         case 21: self = .activateVersion(try VersionActivation(from: &reader))

@@ -6,9 +6,6 @@ internal import RaftLog
 
 /// Records the changes of watched keys as rows of their shard (docs/internals/watch.md).
 extension GroupMachine {
-    /// Trimming by size removes this much more than it must, so that few writes need a scan.
-    private static let trimStepBytes: UInt64 = 64 << 10
-
     // MARK: - Changes
 
     /// Call it for every change of a user key, in order.
@@ -21,7 +18,7 @@ extension GroupMachine {
         _ context: inout ApplyContext
     ) throws(EngineError) {
         guard try hasHistory(shard, context),
-            histories[shard.index].interests.contains(covering: UnsafeRawBufferPointer(key), where: { _ in true }),
+            histories[shard.index].targets.contains(covering: UnsafeRawBufferPointer(key), where: { _ in true }),
             let place = historyPlace(of: shard, at: index, context)
         else { return }
         try appendHistory(HistoryRow.Kind(kind), key: key, type: type, value: value, at: place, &context)
@@ -101,10 +98,9 @@ extension GroupMachine {
             }, at: place.index, in: &context)
     }
 
-    private mutating func save(
-        _ state: HistoryState?, deleting rows: [[UInt8]] = [], at place: Place, _ context: inout ApplyContext
-    ) throws(EngineError) {
-        for key in rows { try setRow(place.shard, place.family, key, nil, at: place.index, in: &context) }
+    private mutating func save(_ state: HistoryState?, at place: Place, _ context: inout ApplyContext)
+        throws(EngineError)
+    {
         try setRow(place.shard, place.family, HistoryState.key, state?.row, at: place.index, in: &context)
         if state == nil {
             histories[place.shard.index] = ShardHistory()
@@ -119,62 +115,104 @@ extension GroupMachine {
         throws(EngineError) -> GroupReply
     {
         guard version.supports(.watch) else { return .outOfStep("a watch needs cluster version 4") }
-        let (target, retention) = (registration.target, registration.retention)
+        guard registration.change == nil || version.supports(.fairWatches) else {
+            return .outOfStep("\(ClusterFeature.fairWatches.name) needs cluster version 5")
+        }
         let served = registration.shards.filter { shards[$0]?.state == .serving }
+        if registration.change == .release {
+            for shard in served { try release(registration, in: shard, at: index, &context) }
+            return .stepped
+        }
+        var displaced: [ShardID: [WatchTarget]] = [:]
         for shard in served {
             try discardInvalidHistory(of: shard, at: index, &context)
-            if try hasHistory(shard, context), let message = refusal(of: target, in: shard) {
-                return .refused(.invalid(message))
+            guard try hasHistory(shard, context), let place = historyPlace(of: shard, at: index, context) else {
+                continue
+            }
+            switch histories[shard.index].admission(of: registration, at: place.now) {
+            case .admitted(let targets): displaced[shard] = targets
+            case .refused(let reason): return .refused(.invalid("shard \(shard) \(reason)"))
             }
         }
         for shard in served {
             if context.families[ShardRecord.family(shard)] == nil {
                 _ = try context.mapFamily(ShardRecord.family(shard))
             }
-            guard let place = historyPlace(of: shard, at: index, context), let record = shards[shard] else { continue }
-            var state =
-                histories[shard.index].state
-                ?? HistoryState(
-                    retention: retention, versionShift: record.versionShift, origin: place.version,
-                    floor: place.version,
-                    oldestVersion: place.version, dueAt: place.now.addingClamped(retention.maintenanceInterval))
-            state.retention = retention
-            try save(state, at: place, &context)
-            var since = place.version
-            if histories[shard.index].interests.contains(target),
-                let row = try context.get(place.family, Interest.key(target))
-            {
-                since = try Interest(row: row).since
-            }
-            let interest = Interest(since: since, lapsesAt: place.now.addingClamped(retention.interestTTL))
-            try setRow(shard, place.family, Interest.key(target), interest.row, at: index, in: &context)
-            histories[shard.index].interests.insert(target)
+            guard let place = historyPlace(of: shard, at: index, context) else { continue }
+            try renew(registration, at: place, &context)
+            for target in displaced[shard] ?? [] { try retire(target, leaving: nil, at: place, &context) }
         }
         return .stepped
     }
 
-    private func refusal(of target: WatchTarget, in shard: ShardID) -> String? {
-        let interests = histories[shard.index].interests
-        let (count, limit, name) =
-            target.isPrefix
-            ? (interests.prefixCount, WatchRegistration.prefixesMax, "prefixes")
-            : (interests.keyCount, WatchRegistration.keysMax, "keys")
-        let fits = count < limit && interests.byteCount + target.bytes.count <= WatchRegistration.bytesMax
-        guard !fits, !interests.contains(target) else { return nil }
-        let reached = count < limit ? "\(WatchRegistration.bytesMax) bytes of watched keys" : "\(limit) watched \(name)"
-        return "shard \(shard) has reached its limit of \(reached); watch a common prefix instead, or "
-            + "wait until unused ones lapse"
+    private mutating func renew(_ registration: WatchRegistration, at place: Place, _ context: inout ApplyContext)
+        throws(EngineError)
+    {
+        let (history, retention) = (place.shard.index, registration.retention)
+        var state =
+            histories[history].state
+            ?? HistoryState(
+                retention: retention, versionShift: shards[place.shard]?.versionShift ?? 0, origin: place.version,
+                floor: place.version, oldestVersion: place.version,
+                dueAt: place.now.addingClamped(retention.maintenanceInterval))
+        var interest = histories[history].interests[registration.target] ?? Interest(since: place.version, lapsesAt: 0)
+        (state.retention, interest.lapsesAt) = (retention, place.now.addingClamped(retention.interestTTL))
+        if case .use(let owner, _) = registration.change {
+            (state.gaps, interest.owner) = (state.gaps ?? HistoryState.Gaps(lastRemoval: place.version), owner)
+        }
+        try save(state, at: place, &context)
+        try save(interest, for: registration.target, at: place, &context)
+    }
+
+    private mutating func release(
+        _ registration: WatchRegistration, in shard: ShardID, at index: LogIndex, _ context: inout ApplyContext
+    ) throws(EngineError) {
+        try discardInvalidHistory(of: shard, at: index, &context)
+        guard let place = try history(of: shard, at: index, context)?.place,
+            var interest = histories[shard.index].interests[registration.target],
+            interest.isInUse(at: place.now, registration.retention)
+        else { return }
+        interest.lapsesAt = place.now.addingClamped(registration.retention.releasedTTL)
+        try retire(registration.target, leaving: interest, at: place, &context)
+    }
+
+    /// Removes or shortens an interest. The `lapse` row makes the nodes that still watch the target check it.
+    private mutating func retire(
+        _ target: WatchTarget, leaving interest: Interest?, at place: Place, _ context: inout ApplyContext
+    ) throws(EngineError) {
+        try save(interest, for: target, at: place, &context)
+        if interest == nil, var state = histories[place.shard.index].state, state.gaps != nil {
+            state.gaps?.lastRemoval = place.version
+            try save(state, at: place, &context)
+        }
+        try appendHistory(.lapse, key: Interest.key(target), value: [UInt8](), at: place, &context)
+    }
+
+    private mutating func save(
+        _ interest: Interest?, for target: WatchTarget, at place: Place, _ context: inout ApplyContext
+    ) throws(EngineError) {
+        try setRow(place.shard, place.family, Interest.key(target), interest?.row, at: place.index, in: &context)
+        histories[place.shard.index].set(interest, for: target)
     }
 
     // MARK: - Retention
 
     private mutating func trimToSize(at place: Place, _ context: inout ApplyContext) throws(EngineError) {
         let shard = place.shard.index
-        guard var state = histories[shard].state, histories[shard].bytes > state.retention.bytes else { return }
-        let goal =
-            histories[shard].totalBytes - state.retention.bytes + min(Self.trimStepBytes, state.retention.bytes / 8)
-        let rows = try state.trim(place.family, context) { $1.trimmedBytes < goal }
-        try save(state, deleting: rows, at: place, &context)
+        guard let state = histories[shard].state, histories[shard].bytes > state.retention.bytes else { return }
+        var trim = ShardHistory.Trim(state: state)
+        try histories[shard].trimToSize(&trim, at: place, context)
+        try saveRows(of: trim, at: place, &context)
+        try save(trim.state, at: place, &context)
+    }
+
+    private mutating func saveRows(of trim: ShardHistory.Trim, at place: Place, _ context: inout ApplyContext)
+        throws(EngineError)
+    {
+        for key in trim.deletedRows { try setRow(place.shard, place.family, key, nil, at: place.index, in: &context) }
+        for target in trim.changedInterests.sorted(by: Interest.isOrdered) {
+            try save(histories[place.shard.index].interests[target], for: target, at: place, &context)
+        }
     }
 
     /// Removes lapsed interests and old rows. A shard stays due until the budget has sufficed.
@@ -188,23 +226,17 @@ extension GroupMachine {
         let interests = try ShardHistory.interestRows(place.family, context)
         for row in interests {
             let interest = try Interest(row: row.value)
-            guard interest.since < before.origin || interest.lapsesAt <= place.now else { continue }
-            try setRow(shard, place.family, row.key, nil, at: index, in: &context)
-            guard interest.since >= before.origin else { continue }
-            histories[shard.index].interests.remove(Interest.target(ofKey: row.key))
-            try appendHistory(.lapse, key: row.key, value: [UInt8](), at: place, &context)
+            if interest.since < before.origin {
+                try setRow(shard, place.family, row.key, nil, at: index, in: &context)
+            } else if interest.lapsesAt <= place.now {
+                try retire(Interest.target(ofKey: row.key), leaving: nil, at: place, &context)
+            }
         }
-        var state = histories[shard.index].state ?? before
-        let isUnused = histories[shard.index].interests.isEmpty
-        let rows = try state.trim(place.family, context) { row, state in
-            let isOld = row.position.version <= state.floor || row.time.addingClamped(state.retention.age) <= place.now
-            guard !budget.isSpent, isUnused || isOld else { return false }
-            budget.rows -= 1
-            budget.bytes -= row.value.count
-            return true
-        }
-        if !budget.isSpent { state.dueAt = place.now.addingClamped(state.retention.maintenanceInterval) }
-        try save(isUnused && !budget.isSpent ? nil : state, deleting: rows, at: place, &context)
+        var trim = ShardHistory.Trim(state: histories[shard.index].state ?? before)
+        try histories[shard.index].trimByAge(&trim, within: &budget, at: place, context)
+        if !budget.isSpent { trim.state.dueAt = place.now.addingClamped(trim.state.retention.maintenanceInterval) }
+        try saveRows(of: trim, at: place, &context)
+        try save(histories[shard.index].interests.isEmpty && !budget.isSpent ? nil : trim.state, at: place, &context)
         budget.rows -= interests.count
     }
 
@@ -215,7 +247,8 @@ extension GroupMachine {
         guard case (var state, let place)? = try history(of: shard, at: index, context) else { return }
         (state.origin, state.floor, state.dueAt) = (place.version, place.version, 0)
         state.versionShift = shards[shard]?.versionShift ?? 0
-        histories[shard.index].interests = TargetIndex()
+        histories[shard.index].interests = [:]
+        histories[shard.index].targets = TargetIndex()
         changedHistories[shard] = place.version
         try save(state, at: place, &context)
     }

@@ -13,6 +13,8 @@ package struct HistoryQuery: Sendable, Equatable {
         case read(WatchTarget)
         /// Lists the keys that have not changed since the cursor's position.
         case list(WatchTarget, after: [UInt8])
+        /// Reports that the node's last watcher of a target has left.
+        case release(WatchTarget)
     }
 
     package struct Cursor: Sendable, Equatable {
@@ -25,13 +27,17 @@ package struct HistoryQuery: Sendable, Equatable {
     package let kind: Kind
     /// At least one. The first one routes the request.
     package let cursors: [Cursor]
+    /// For a renewal. Leaders before cluster version 5 decode only `unrestricted`.
+    package let owner: InterestOwner
 
-    package init(_ kind: Kind, _ cursors: [Cursor]) { (self.kind, self.cursors) = (kind, cursors) }
+    package init(_ kind: Kind, _ cursors: [Cursor], owner: InterestOwner = .unrestricted) {
+        (self.kind, self.cursors, self.owner) = (kind, cursors, owner)
+    }
 
     package var target: WatchTarget? {
         switch kind {
         case .follow: nil
-        case .register(let target), .read(let target), .list(let target, _): target
+        case .register(let target), .read(let target), .list(let target, _), .release(let target): target
         }
     }
 
@@ -46,6 +52,7 @@ package struct HistoryQuery: Sendable, Equatable {
         case .list(_, let key):
             writer.byte(4)
             writer.blob(key)
+        case .release: writer.byte(5)
         }
         target?.encode(to: &writer)
         writer.varint(cursors.count)
@@ -53,6 +60,7 @@ package struct HistoryQuery: Sendable, Equatable {
             writer.varint(cursor.shard.index)
             writer.position(cursor.position)
         }
+        if owner != .unrestricted { writer.varint(owner.rawValue) }
         return writer.bytes
     }
 
@@ -66,6 +74,7 @@ package struct HistoryQuery: Sendable, Equatable {
             let key = try reader.blob()
             guard key.count <= Limits.keyBytesMax else { throw CodingError("history query") }
             kind = .list(try WatchTarget(from: &reader), after: key)
+        case 5: kind = .release(try WatchTarget(from: &reader))
         default: throw CodingError("history query")
         }
         let count = try reader.count()
@@ -73,6 +82,7 @@ package struct HistoryQuery: Sendable, Equatable {
         cursors = try (0..<count).map { (_) throws(CodingError) in
             try Cursor(ShardID(clamping: reader.varint()), reader.position())
         }
+        owner = reader.isAtEnd ? .unrestricted : InterestOwner(rawValue: try reader.varint())
         try reader.finish()
     }
 }
@@ -94,7 +104,7 @@ package struct HistoryPage: Sendable, Equatable {
     /// Where a partial listing continues.
     package var lastKey: [UInt8] = []
     package var events: [WatchEvent] = []
-    /// The targets whose interests have lapsed within the page.
+    /// The targets whose changes may be missing from the page, or whose interests were released within it.
     package var lapsed: [WatchTarget] = []
 
     package init(_ cursor: HistoryQuery.Cursor, _ status: Status) {

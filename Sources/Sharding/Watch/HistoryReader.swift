@@ -14,8 +14,8 @@ package struct HistoryReader {
     private let applied: LogIndex
     /// Rows count whether or not they match the target.
     private var bytesLeft: Int
-    /// The shards whose interest in the target must be created or renewed.
-    package private(set) var unregistered: [ShardID] = []
+    /// The shards whose interest in the target must be created, renewed or released.
+    package private(set) var outdated: [ShardID] = []
 
     package init(_ query: HistoryQuery, _ reader: GroupReader, bytesMax: Int) throws(EngineError) {
         (self.query, self.reader, bytesLeft) = (query, reader, bytesMax)
@@ -28,37 +28,59 @@ package struct HistoryReader {
             return try reader.serving(shard).map { _ in HistoryPage(cursor, .notServed) }
         }
         let end = HistoryPosition(version: record.version(at: applied).addingClamped(1))
-        guard let family = try reader.family(shard), let floor = try floor(of: shard, record, family) else {
+        guard let family = try reader.family(shard), let state = try reader.historyState(in: family),
+            state.versionShift == record.versionShift, let floor = try floor(of: shard, state, family)
+        else {
             guard case .register = query.kind else { return .success(HistoryPage(cursor, .expired)) }
-            unregistered.append(shard)
+            outdated.append(shard)
             return .success(HistoryPage(cursor, .notServed))
         }
-        if case .register = query.kind { return .success(HistoryPage(HistoryQuery.Cursor(shard, end), .complete)) }
-        guard cursor.position.version > floor, cursor.position <= end else {
+        switch query.kind {
+        case .register, .release: return .success(HistoryPage(HistoryQuery.Cursor(shard, end), .complete))
+        case _ where cursor.position.version <= floor || cursor.position > end:
             return .success(HistoryPage(cursor, .expired))
+        case .list(let target, let key): return .success(try list(target, after: key, cursor, family))
+        case .follow where cursor.position.version <= state.gaps?.lastVersion ?? 0:
+            var page = try changes(from: cursor, to: end, family)
+            if page.next > cursor.position { page.lapsed += try targets(trimmedAfter: cursor.position, family) }
+            return .success(page)
+        case .follow, .read: return .success(try changes(from: cursor, to: end, family))
         }
-        if case .list(let target, let key) = query.kind {
-            return .success(try list(target, after: key, cursor, family))
-        }
-        return .success(try changes(from: cursor, to: end, family))
     }
 
-    /// The version after which all changes of the query are recorded, or `nil` if none are.
-    private mutating func floor(of shard: ShardID, _ record: ShardRecord, _ family: FamilyID) throws(EngineError)
+    /// The version after which the history can serve the query, or `nil` if its target has no interest.
+    private mutating func floor(of shard: ShardID, _ state: HistoryState, _ family: FamilyID) throws(EngineError)
         -> UInt64?
     {
-        guard let state = try reader.historyState(in: family), state.versionShift == record.versionShift else {
-            return nil
+        guard let target = query.target else {
+            return max(state.floor, state.gaps.map { min($0.lastVersion, $0.lastRemoval) } ?? 0)
         }
-        guard let target = query.target else { return state.floor }
         guard let row = try reader.view.get(family, key: Interest.key(target)),
             case let interest = try Interest(row: row),
             interest.since >= state.origin
         else { return nil }
-        if try interest.lapsesAt < reader.time(of: shard).addingClamped(state.retention.renewalThreshold) {
-            unregistered.append(shard)
+        let now = try reader.time(of: shard)
+        if case .release = query.kind {
+            if interest.isInUse(at: now, state.retention) { outdated.append(shard) }
+        } else if interest.lapsesAt < now.addingClamped(state.retention.renewalThreshold) {
+            outdated.append(shard)
         }
         return max(state.floor, interest.since)
+    }
+
+    /// A feed that has fallen behind continues across the gaps, for all targets but these.
+    private mutating func targets(trimmedAfter position: HistoryPosition, _ family: FamilyID) throws(EngineError)
+        -> [WatchTarget]
+    {
+        let rows = try reader.view.cursor(
+            family, lower: [ShardRows.interest], upper: [ShardRows.interest + 1], reverse: false)
+        var targets: [WatchTarget] = []
+        while let (key, value) = try rows.next({ (Array($0), Array($1)) }) {
+            guard try Interest(row: value).since >= position.version else { continue }
+            targets.append(Interest.target(ofKey: key))
+            bytesLeft -= key.count
+        }
+        return targets
     }
 
     private mutating func changes(from cursor: HistoryQuery.Cursor, to end: HistoryPosition, _ family: FamilyID)
@@ -68,18 +90,21 @@ package struct HistoryReader {
         var page = HistoryPage(cursor, .partial)
         guard bytesLeft > 0 else { return page }
         let target = query.target
+        var entryBytes = 0
         let rows = try reader.view.cursor(
             family, lower: HistoryRow.key(cursor.position), upper: HistoryRow.end, reverse: false)
         while let (key, value) = try rows.next({ (Array($0), Array($1)) }) {
             let row = try HistoryRow(key, value)
-            if row.position.sequence == 0 {
+            if row.position >= page.next {
                 guard bytesLeft > 0 else { return page }
+                entryBytes = 0
             }
             page.next = HistoryPosition(version: row.position.version.addingClamped(1))
-            bytesLeft -= row.key.count + row.value.count + HistoryRow.overheadBytes
-            guard bytesLeft > -Self.entryBytesMax else { return HistoryPage(cursor, .expired) }
+            bytesLeft -= row.bytes
             if let kind = row.kind.event {
                 guard row.key.withUnsafeBytes({ target?.covers($0) ?? true }) else { continue }
+                entryBytes += row.bytes
+                guard entryBytes <= Self.entryBytesMax else { return HistoryPage(cursor, .expired) }
                 page.events.append(
                     WatchEvent(
                         kind, key: Array(row.key), value: Array(row.value), collection: row.type.collectionName,

@@ -15,13 +15,31 @@ package struct HistoryRetention: Sendable, Equatable {
     var interestTTL: Milliseconds { age.addingClamped(age) }
     /// A read renews an interest that has less time left.
     var renewalThreshold: Milliseconds { age.addingClamped(age / 2) }
-    /// Watchers read this often, so their interest outlasts them by more than `age`.
+    /// Nodes renew this often, so an interest in use has more than 5/4 of `age` left.
     package var renewalInterval: Milliseconds { age / 4 }
     var maintenanceInterval: Milliseconds { age / 8 }
+    /// A release leaves an interest this much time, so that its tokens stay valid for `age`.
+    var releasedTTL: Milliseconds { age.addingClamped(age / 8) }
+    /// After a release, other nodes have this long to renew the interest before it can be displaced.
+    var releaseGrace: Milliseconds { age / 400 }
+    /// Trimming by size spares a quiet target's rows until they have this age.
+    var sparedAge: Milliseconds { age / 20 }
 }
 
 /// The row `ShardRows.historyState`. It exists while the shard has interests or history rows.
 struct HistoryState: Sendable {
+    /// Trimming has left gaps above `floor`. Each interest's `since` tells whether they concern it.
+    struct Gaps: Sendable {
+        /// The highest version of a deleted row.
+        var lastVersion: UInt64 = 0
+        /// The version at which an interest was last removed. Nothing tells whether that one has lost changes.
+        var lastRemoval: UInt64
+        /// The size of the spared rows, which are those with a `totalBytes` up to `trimmedBytes`.
+        var sparedBytes: UInt64 = 0
+        /// No spared row has an earlier version.
+        var oldestSpared: UInt64 = 0
+    }
+
     static let key: [UInt8] = [ShardRows.historyState]
 
     var retention: HistoryRetention
@@ -32,15 +50,19 @@ struct HistoryState: Sendable {
     var origin: UInt64
     /// Changes up to this version may be missing.
     var floor: UInt64
-    /// No row has an earlier version. Trimming starts here, to skip the engine's tombstones.
+    /// Only spared rows have an earlier version. Trimming starts here, to skip the engine's tombstones.
     var oldestVersion: UInt64 = 0
     /// The `totalBytes` of the last row that was trimmed.
     var trimmedBytes: UInt64 = 0
     /// The shard time of the next maintenance.
     var dueAt: Milliseconds = 0
+    /// `nil` until the first registration under cluster version 5. Until then, trimming raises `floor`.
+    var gaps: Gaps?
 
     var row: [UInt8] {
-        encodeNumbers([retention.age, retention.bytes, versionShift, origin, floor, oldestVersion, trimmedBytes, dueAt])
+        let numbers = [retention.age, retention.bytes, versionShift, origin, floor, oldestVersion, trimmedBytes, dueAt]
+        return encodeNumbers(
+            numbers + (gaps.map { [$0.lastVersion, $0.lastRemoval, $0.sparedBytes, $0.oldestSpared] } ?? []))
     }
 }
 
@@ -50,20 +72,42 @@ extension HistoryState {
             try HistoryState(
                 retention: HistoryRetention(age: reader.varint(), bytes: reader.varint()),
                 versionShift: reader.varint(), origin: reader.varint(), floor: reader.varint(),
-                oldestVersion: reader.varint(), trimmedBytes: reader.varint(), dueAt: reader.varint())
+                oldestVersion: reader.varint(), trimmedBytes: reader.varint(), dueAt: reader.varint(),
+                gaps: reader.isAtEnd
+                    ? nil
+                    : Gaps(
+                        lastVersion: reader.varint(), lastRemoval: reader.varint(), sparedBytes: reader.varint(),
+                        oldestSpared: reader.varint()))
         }
     }
 }
 
 /// A row `ShardRows.interest`: the shard records the changes of one target.
-struct Interest {
-    /// All later changes were recorded.
-    let since: UInt64
-    let lapsesAt: Milliseconds
+struct Interest: Sendable {
+    /// The history has all later changes, down to its `floor`.
+    var since: UInt64
+    var lapsesAt: Milliseconds
+    /// Who has renewed it last.
+    var owner: InterestOwner = .unrestricted
+    /// The size of the spared rows that it covers.
+    var sparedBytes: UInt64 = 0
 
-    var row: [UInt8] { encodeNumbers([since, lapsesAt]) }
+    var row: [UInt8] {
+        let isPlain = owner == .unrestricted && sparedBytes == 0
+        return encodeNumbers(isPlain ? [since, lapsesAt] : [since, lapsesAt, owner.rawValue, sparedBytes])
+    }
+
+    /// False once it is released, or its watchers' nodes have stopped renewing it.
+    func isInUse(at now: Milliseconds, _ retention: HistoryRetention) -> Bool {
+        lapsesAt > now.addingClamped(retention.releasedTTL)
+    }
 
     static func key(_ target: WatchTarget) -> [UInt8] { [ShardRows.interest, target.isPrefix ? 1 : 0] + target.bytes }
+
+    /// The order of their rows.
+    static func isOrdered(_ left: WatchTarget, _ right: WatchTarget) -> Bool {
+        left.isPrefix != right.isPrefix ? right.isPrefix : left.bytes.lexicographicallyPrecedes(right.bytes)
+    }
 
     static func target(ofKey key: [UInt8]) -> WatchTarget {
         WatchTarget(Array(key.dropFirst(2)), isPrefix: key.dropFirst().first == 1)
@@ -73,7 +117,10 @@ struct Interest {
 extension Interest {
     init(row: [UInt8]) throws(EngineError) {
         self = try decodeHistory(row) { (reader) throws(CodingError) in
-            try Interest(since: reader.varint(), lapsesAt: reader.varint())
+            var interest = try Interest(since: reader.varint(), lapsesAt: reader.varint())
+            guard !reader.isAtEnd else { return interest }
+            (interest.owner, interest.sparedBytes) = try (InterestOwner(rawValue: reader.varint()), reader.varint())
+            return interest
         }
     }
 }
@@ -84,7 +131,7 @@ struct HistoryRow {
     enum Kind: UInt8 {
         case put = 1
         case delete, expire
-        /// An interest has lapsed. The key is that of its row.
+        /// An interest has lapsed, or was released or displaced. The key is that of its row.
         case lapse
         /// A recovered group has skipped the versions between the value (8 bytes, big-endian) and this row's.
         case skip
@@ -108,6 +155,8 @@ struct HistoryRow {
     let totalBytes: UInt64
     let key: ArraySlice<UInt8>
     let value: ArraySlice<UInt8>
+
+    var bytes: Int { key.count + value.count + Self.overheadBytes }
 
     static func key(_ position: HistoryPosition) -> [UInt8] {
         [ShardRows.history] + ByteWriter.bytes { append(position, to: &$0) }

@@ -54,5 +54,6 @@ package struct TargetIndex: Sendable {
     }
 
     private static func mix(_ hash: UInt64, _ byte: UInt8) -> UInt64 { (hash ^ UInt64(byte)) &* 0x100_0000_01b3 }
-    private static func hash(_ target: WatchTarget) -> UInt64 { target.bytes.reduce(emptyHash, mix) }
+    private static func hash(_ target: WatchTarget) -> UInt64 { hash(target.bytes) }
+    static func hash(_ bytes: some Sequence<UInt8>) -> UInt64 { bytes.reduce(emptyHash, mix) }
 }

@@ -32,12 +32,13 @@ struct WatchScenario {
 
 /// The `watch` scenario.
 extension World {
-    /// A third of the runs keep so little history that tokens expire.
+    /// A third of the runs keep so little history that tokens expire. In half of those, interests displace each other.
     var hasShortHistory: Bool { options.seed % 3 == 0 }
 
     var watchLimits: WatchLimits {
         var limits = WatchLimits()
         if hasShortHistory { limits.retention = HistoryRetention(age: 2_000, bytes: 3_000) }
+        if options.seed % 6 == 0 { limits.interests.prefixes = 2 }
         limits.pageBytes = [300, 2_000, 1 << 20][Int(options.seed / 3 % 3)]
         limits.cacheBytes = [0, 2_000, 1 << 20][Int(options.seed / 9 % 3)]
         if options.seed % 4 < 2 { limits.unreadBytes = 3_000 }
