@@ -240,6 +240,7 @@ final class MessageStream: @unchecked Sendable {
         let isAwaited = hearing == .open && reader.length ?? 0 >= Self.countedBytesMin && speaker.listens
         stall = isAwaited && stall.bytes < Self.countedBytesMin ? (stall.seconds + seconds, stall.bytes) : (0, 0)
         if stall.seconds >= Self.stallSecondsMax { stopHearing(.noMemory) }
+        guard budget?.allowsSlowReader != true else { return }
         untakenSeconds = unsentBytes > 0 || hasEnded ? untakenSeconds + seconds : 0
         // Behind answers that nobody takes, a status would not arrive either.
         if untakenSeconds > Self.untakenSecondsMax + unsentBytes / Self.slowestBytes { abort(.cancel) }

@@ -69,8 +69,11 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     private static let stepSeconds = 5
     /// A client that has asked nothing for so long makes room; it comes back by itself.
     private static let idleSecondsMax = 600
-    /// Calls at once; more wait at the client, or take another connection.
-    private static let streamsMax = 1_024
+    /// The calls at once on a connection that this side opens; more take another connection. A server allows as many
+    /// watches.
+    package static let callsMax: Int = 1_024
+    /// What a server announces; more calls wait at the client. Watches never end, so they must not take all streams.
+    private static let streamsMax: Int = 2 * callsMax
     private static let frameBytesMax = 256 << 10
     /// Larger headers are a connection error in HTTP/2. The limit for one call is far lower.
     private static let headerBytesMax: Int = 256 << 10
@@ -154,7 +157,7 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     /// False: nothing was begun, and no more will be on this connection.
     @discardableResult
     func call(_ head: HPACKHeaders, _ speaker: any StreamSpeaker) -> Bool {
-        guard let context, !isLeaving, streams.count < Self.streamsMax, nextStream <= Int(HTTP2StreamID.maxID) else {
+        guard let context, !isLeaving, streams.count < Self.callsMax, nextStream <= Int(HTTP2StreamID.maxID) else {
             leave()
             return false
         }

@@ -29,6 +29,8 @@ extension StreamSpeaker {
 
 /// Counts what a server's stream holds.
 package protocol StreamBudget: AnyObject {
+    /// The client may leave responses unread for any time. Otherwise the call is cancelled after about 30 s.
+    var allowsSlowReader: Bool { get }
     /// A long message begins. Throws if there is no room for it.
     func admit(_ bytes: Int) throws(RPCError)
     /// Counts bytes for as long as somebody has what is returned.

@@ -16,7 +16,7 @@ final class CallDesk: Sendable {
         let ledger: MemoryLedger
         let make: MakeCall
 
-        var isWatch: Bool { name == "Watch/Watch" }
+        var isWatch: Bool { name == "Watch/Watch" || name == HealthCall.watchPath }
     }
 
     private static let pathPrefix: String = "/flotilla.v1."
@@ -140,14 +140,20 @@ final class CallDesk: Sendable {
             let name: String = String(decoding: path.utf8.prefix(128), as: UTF8.self)
             return refused(RPCError(code: .unimplemented, message: "this node doesn't serve \(name)"))
         }
+        if route.isWatch, login.watches.isFull {
+            let message =
+                "this connection has reached its limit of \(StreamConnection.callsMax) watches; close some, watch a "
+                + "common prefix instead, or open another connection"
+            return refused(RPCError(code: .resourceExhausted, message: message))
+        }
         guard let principal = login.principal(for: authorization) else {
             return serve(route, afterChecking: authorization ?? "", connection, login, timeout: timeout)
         }
         do { try authorize(route, principal, login) } catch {
             return refused(RPCError(error))
         }
-        guard let account = StreamAccount(ledger: route.ledger, holder: connection, gate: gate, isWatch: route.isWatch)
-        else {
+        let watches = route.isWatch ? login.watches : nil
+        guard let account = StreamAccount(ledger: route.ledger, holder: connection, gate: gate, watches: watches) else {
             return refused(.noMemory)
         }
         return served(route.make(account, principal, login, timeout), timeout: timeout)
@@ -158,8 +164,8 @@ final class CallDesk: Sendable {
         timeout: String?
     ) -> StreamConnection.Reception {
         // An unauthenticated caller must not use the memory that is reserved for peers.
-        let ledger = route.isWatch ? route.ledger : clientMemory
-        guard let account = StreamAccount(ledger: ledger, holder: connection, gate: gate, isWatch: route.isWatch) else {
+        let (ledger, watches) = route.isWatch ? (route.ledger, login.watches) : (clientMemory, nil)
+        guard let account = StreamAccount(ledger: ledger, holder: connection, gate: gate, watches: watches) else {
             return refused(.noMemory)
         }
         let call: PendingCall = PendingCall()

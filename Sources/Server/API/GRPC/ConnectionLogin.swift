@@ -7,6 +7,7 @@ internal import NIOCore
 final class ConnectionLogin {
     let address: String
     let origin: SessionOrigin
+    let watches: WatchCount = WatchCount()
     private let access: AccessControl
     private let channel: any Channel
     /// Known once the first call arrives.
