@@ -27,6 +27,8 @@ public struct WatchStream: AsyncSequence, Sendable {
     let target: WatchTarget
     var token: WatchToken?
     let initial: Bool
+    /// Receives the reason for each failed attempt that another one may follow.
+    package var onRetry: (@Sendable (String) -> Void)?
 
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(self) }
 
@@ -58,6 +60,7 @@ public struct WatchStream: AsyncSequence, Sendable {
                 } catch  where !Task.isCancelled {
                     responses = nil
                     let reason = try Self.retryReason(for: error)
+                    watch.onRetry?(reason)
                     deadline = deadline ?? ClientClock.now + watch.client.options.deadline
                     guard let deadline, ClientClock.now < deadline else { throw ClientError(.unavailable, reason) }
                 } catch { break }

@@ -3,6 +3,7 @@ import Client
 import FlotillaCommandSupport
 import Glibc
 internal import Keyspace
+import Synchronization
 
 struct WatchCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
@@ -10,7 +11,10 @@ struct WatchCommand: AsyncParsableCommand {
         discussion: """
             Each line has the type (put, delete or expire), the key and the value, separated by tabs. -w json adds the \
             version, and a token for --from. The exit code is 2 if the changes after a token are no longer available, \
-            and 69 if no node has served the watch for --timeout.
+            and 69 if the watch cannot start.
+
+            A running watch resumes after an outage of any length. With --timeout, it exits 69 after an outage of that \
+            length instead.
 
             In standalone Redis mode, the Redis key city is stored as {db0}city.
 
@@ -34,24 +38,38 @@ struct WatchCommand: AsyncParsableCommand {
     func run() async throws {
         let (client, target) = (cluster.makeClient(), WatchTarget((key ?? prefix)?.bytes ?? [], isPrefix: key == nil))
         var (token, isCaughtUp) = (from.flatMap(WatchToken.init), false)
-        do {
-            for try await update in token.map({ client.watch(target, from: $0) })
-                ?? client.watch(target, initial: initial)
-            {
-                try print(update, after: token ?? update.token)
-                let catchesUp = update.isCaughtUp && !exchange(&isCaughtUp, with: true)
-                if progress, update.events.isEmpty || catchesUp { try printProgress(update) }
-                if catchesUp { note("flotilla: watching") }
+        let outage = OutageNotes()
+        while true {
+            var updates = token.map { client.watch(target, from: $0) } ?? client.watch(target, initial: initial)
+            updates.onRetry = { outage.begin(because: $0) }
+            do {
+                for try await update in updates {
+                    outage.end()
+                    try print(update, after: token ?? update.token)
+                    let catchesUp = update.isCaughtUp && !exchange(&isCaughtUp, with: true)
+                    if progress, update.events.isEmpty || catchesUp { try printProgress(update) }
+                    if catchesUp { note("flotilla: watching") }
+                    guard !Self.isPipeClosed else { return }
+                    token = update.token
+                }
+                return
+            } catch let error as WatchExpiredError {
+                note("flotilla: \(error)")
+                throw Exit.notFound
+            } catch var error as ClientError where error.code == .unavailable {
+                guard outage.hasStarted, !Self.hasTimeout else {
+                    if let token { error.message += "; to continue after the last line, add --from \(token)" }
+                    throw error
+                }
                 guard !Self.isPipeClosed else { return }
-                token = update.token
+                try await Task.sleep(for: .milliseconds(200))
             }
-        } catch let error as WatchExpiredError {
-            note("flotilla: \(error)")
-            throw Exit.notFound
-        } catch var error as ClientError where error.code == .unavailable {
-            if let token { error.message += "; to continue after the last line, add --from \(token)" }
-            throw error
         }
+    }
+
+    /// The parsed options cannot tell the default from a given value.
+    private static var hasTimeout: Bool {
+        CommandLine.arguments.prefix { $0 != "--" }.contains { $0 == "--timeout" || $0.hasPrefix("--timeout=") }
     }
 
     /// An idle watch writes nothing, so no write would report it.
@@ -103,5 +121,23 @@ struct WatchCommand: AsyncParsableCommand {
         if let collection = event.collection { object.set("collection", collection) }
         if event.isInitial { object.set("initial", true) }
         return object
+    }
+}
+
+/// Reports each interruption of a running watch once, and its end.
+private final class OutageNotes: Sendable {
+    private enum State { case starting, running, interrupted }
+
+    private let state: Mutex<State> = Mutex(.starting)
+
+    var hasStarted: Bool { state.withLock { $0 != .starting } }
+
+    func begin(because reason: String) {
+        guard state.withLock({ $0 != .starting && exchange(&$0, with: .interrupted) == .running }) else { return }
+        note("flotilla: the watch is interrupted, and will resume: \(reason)")
+    }
+
+    func end() {
+        if state.withLock({ exchange(&$0, with: .running) }) == .interrupted { note("flotilla: the watch has resumed") }
     }
 }
