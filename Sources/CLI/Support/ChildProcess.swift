@@ -16,6 +16,8 @@ package final class ChildProcess: Sendable {
         package var environment: [String: String]
         /// Further descriptors that it inherits.
         package var keptFiles: Set<Int32> = []
+        /// They get their default action even if this process ignores them.
+        package var resetSignals: [Int32] = [SIGINT, SIGTERM, SIGPIPE]
 
         package init(name: String, path: String, environment: [String: String]) {
             (self.name, self.path, self.environment) = (name, path, environment)
@@ -113,7 +115,7 @@ package final class ChildProcess: Sendable {
         var signals = sigset_t()
         sigemptyset(&signals)
         posix_spawnattr_setsigmask(&attributes, &signals)
-        for signal in [SIGINT, SIGTERM, SIGPIPE] { sigaddset(&signals, signal) }
+        for signal in program.resetSignals { sigaddset(&signals, signal) }
         posix_spawnattr_setsigdefault(&attributes, &signals)
         let words = ([program.name] + arguments).map { strdup(ArgumentText.bytes(of: $0) + [0]) } + [nil]
         let variables = program.environment.map { strdup("\($0.key)=\($0.value)") } + [nil]

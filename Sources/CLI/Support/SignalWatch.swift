@@ -12,10 +12,8 @@ package final class SignalWatch {
     /// - Parameter heard: gets the signal's number, on a thread of the system's.
     package init(_ heard: @escaping @Sendable (Int32) -> Void) {
         for number in Self.numbers {
-            var before = sigaction()
-            sigaction(number, nil, &before)
             // Whoever started us wants it ignored, as nohup does.
-            if unsafeBitCast(before.__sigaction_handler.sa_handler, to: Int.self) == Self.ignored { continue }
+            if Self.isIgnored(number) { continue }
             watched.append(number)
             signal(number, SIG_IGN)
             let source = DispatchSource.makeSignalSource(signal: number, queue: .global())
@@ -23,6 +21,12 @@ package final class SignalWatch {
             source.resume()
             sources.append(source)
         }
+    }
+
+    package static func isIgnored(_ number: Int32) -> Bool {
+        var action = sigaction()
+        sigaction(number, nil, &action)
+        return unsafeBitCast(action.__sigaction_handler.sa_handler, to: Int.self) == ignored
     }
 
     /// From now on they end the process at once, as ever.

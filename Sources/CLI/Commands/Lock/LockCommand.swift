@@ -10,8 +10,10 @@ struct LockCommand: AsyncParsableCommand {
         commandName: "lock", abstract: "Run a command while holding a lock.",
         discussion: """
             The command gets its fencing token in FLOTILLA_FENCING_TOKEN. If the lock cannot be renewed, the command \
-            and its descendants get SIGTERM after 75% of the TTL, and SIGKILL after 90%. Descendants that outlive \
-            the command are killed too.
+            and its descendants get SIGTERM after 75% of the TTL, and SIGKILL after 90%.
+
+            Signals such as SIGTERM, SIGHUP, SIGUSR1 and Ctrl-C reach the command once. Descendants that outlive the \
+            command keep the lock for up to --linger, and are then killed.
 
             The exit code is that of the command, 75 if the lock was lost, or 2 if --wait has passed.
 
@@ -22,6 +24,8 @@ struct LockCommand: AsyncParsableCommand {
     @OptionGroup var cluster: ClusterOptions
     @Option(help: "How long the lock outlives a dead holder, from 1s to 24h (default: 15s).") var ttl: GoDuration?
     @Option(help: "Wait at most this long for another holder, such as 0s or 5m (default: no limit).") var wait:
+        GoDuration?
+    @Option(help: "Hold the lock this long for descendants that outlive the command (default: 30s).") var linger:
         GoDuration?
     @Argument(help: "The key that holds the lock.") var name: ByteArgument
     @Argument(parsing: .postTerminator, help: "The command and its arguments, after --.") var command: [String] = []
@@ -73,14 +77,17 @@ struct LockCommand: AsyncParsableCommand {
     private func supervise(under lock: FlotillaLock) async throws(ChildFailure) -> ExitCode {
         var environment = ProcessInfo.processInfo.environment
         environment["FLOTILLA_FENCING_TOKEN"] = "\(lock.fencingToken)"
-        let tree = try ProcessTree(
-            ChildProcess.Tool(name: "flotilla", path: "/proc/self/exe", environment: environment),
-            [LockGuardCommand.name, "\(getpid())", "--"] + command)
-        let signals = SignalWatch { number in
-            // A terminal sends Ctrl-C to the whole foreground process group.
-            tree.send(number, exceptToGroup: number == SIGINT && tcgetpgrp(0) == getpgrp() ? getpgrp() : nil)
-        }
-        defer { signals.end() }
+        // The name keeps `pkill -f flotilla` from signalling the guard, which would look like a signal to the group.
+        var tool = ChildProcess.Tool(name: "guard", path: "/proc/self/exe", environment: environment)
+        let pipe = try SignalRelay.openPipe()
+        tool.keptFiles = [pipe.reading, pipe.writing]
+        let caught = SignalRelay.catchSignals(into: pipe.writing, isGuard: false)
+        defer { for number in caught { signal(number, SIG_DFL) } }
+        let options = [
+            "--signal-input=\(pipe.reading)", "--signal-output=\(pipe.writing)",
+            "--linger=\(Int((linger?.value ?? .seconds(30)) / .milliseconds(1)))ms",
+        ]
+        let tree = try ProcessTree(tool, [LockGuardCommand.name] + options + ["\(getpid())", "--"] + command)
         await tree.waitForExit { await lock.waitUntilLost() }
         let wasHeld = lock.isHeld
         if !wasHeld {
@@ -95,39 +102,5 @@ struct LockCommand: AsyncParsableCommand {
         if wasHeld, let code = tree.exitCode { return ExitCode(code) }
         note("flotilla: \(LockLostError()); the command was stopped")
         return Exit.outcomeUnknown
-    }
-}
-
-/// Runs between `flotilla lock` and its command, and kills the command if `flotilla lock` is killed.
-struct LockGuardCommand: AsyncParsableCommand {
-    static let name: String = "lock-guard"
-    static let configuration: CommandConfiguration = CommandConfiguration(commandName: name, shouldDisplay: false)
-    private static let checkInterval: Duration = .milliseconds(50)
-
-    @Argument var parent: Int32
-    @Argument(parsing: .postTerminator) var command: [String]
-
-    func run() async throws {
-        // Unlike an ignored signal, a handler is not inherited. A signal that nohup ignores stays ignored.
-        for number in [SIGINT, SIGTERM, SIGHUP, SIGQUIT] {
-            if let previous = signal(number, { _ in }), number == SIGHUP { signal(number, previous) }
-        }
-        let tree: ProcessTree
-        do {
-            let tool = ChildProcess.Tool(
-                name: command[0], path: command[0], environment: ProcessInfo.processInfo.environment)
-            tree = try ProcessTree(tool, Array(command.dropFirst()))
-        } catch {
-            note("flotilla: cannot run \(command[0].debugDescription): \(error.reason)")
-            throw ExitCode(error.isMissing ? 127 : 126)
-        }
-        await tree.waitForExit { [parent] in
-            for round in 1... {
-                guard getppid() == parent, (try? await Task.sleep(for: Self.checkInterval)) != nil else { return }
-                if round % 100 == 0 { tree.reapOrphans() }
-            }
-        }
-        tree.kill()
-        throw ExitCode(tree.exitCode ?? 128 + SIGKILL)
     }
 }

@@ -21,7 +21,8 @@ struct ProcessTree: Sendable {
         typealias Prctl = @convention(c) (Int32, UInt, UInt, UInt, UInt) -> Int32
         _ = dlsym(nil, "prctl").map { unsafeBitCast($0, to: Prctl.self)(Self.setChildSubreaper, 1, 0, 0, 0) }
         var program = tool
-        program.keptFiles = Self.inheritedFiles
+        program.keptFiles.formUnion(Self.inheritedFiles)
+        program.resetSignals = [SIGPIPE]
         child = try ChildProcess(arguments, of: program, input: 0, output: 1, errors: 2) { [exit] in exit.happen() }
     }
 
@@ -37,11 +38,17 @@ struct ProcessTree: Sendable {
         }
     }
 
-    /// Returns the processes that were running.
+    /// Signals the child, or after its exit the orphans that this process has adopted.
+    func forward(_ signal: Int32, exceptToOwnGroup: Bool) {
+        let targets = child.isRunning ? [child.id] : Self.descendants().filter { $0.parent == getpid() }.map { $0.id }
+        for id in targets where !exceptToOwnGroup || getpgid(id) != getpgrp() { Glibc.kill(id, signal) }
+    }
+
+    /// Signals all descendants, and returns those that were running.
     @discardableResult
-    func send(_ signal: Int32, exceptToGroup group: Int32? = nil) -> [Int32] {
+    func send(_ signal: Int32) -> [Int32] {
         let all = Self.descendants()
-        for process in all where getpgid(process.id) != group { Glibc.kill(process.id, signal) }
+        for process in all { Glibc.kill(process.id, signal) }
         return all.filter { !$0.isZombie }.map { $0.id }
     }
 
@@ -59,6 +66,13 @@ struct ProcessTree: Sendable {
         for process in Self.descendants() where process.isZombie && process.id != child.id {
             waitpid(process.id, nil, WNOHANG)
         }
+    }
+
+    /// Whether a descendant is still running. Call it after the child's exit.
+    func hasOrphans() -> Bool {
+        var id: Int32
+        repeat { id = waitpid(-1, nil, WNOHANG) } while id > 0
+        return id == 0
     }
 
     private static func descendants() -> ArraySlice<ProcessStat> { ProcessStat.tree(of: getpid()).dropFirst() }
