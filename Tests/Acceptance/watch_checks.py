@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import pty
 import signal
 import subprocess
 import sys
@@ -17,7 +18,7 @@ from checks import check
 from harness import PROGRAM, ROOT, Writers, require, wait_for
 from managed_cluster import ManagedCluster, one_host, two_groups
 from redis_checks import Line
-from rpc import watch_pb2
+from rpc import kv_pb2, watch_pb2
 from small_disks import small_disks
 
 
@@ -56,9 +57,9 @@ def watching(cluster, *words, env=None):
         yield watch
 
 
-def stream(channel, **fields):
+def stream(channel, seconds=90, **fields):
     call = channel.unary_stream("/flotilla.v1.Watch/Watch", response_deserializer=watch_pb2.WatchResponse.FromString)
-    return call(watch_pb2.WatchRequest(**fields).SerializeToString(), timeout=90)
+    return call(watch_pb2.WatchRequest(**fields).SerializeToString(), timeout=seconds)
 
 
 @check(["mixed"])
@@ -154,6 +155,73 @@ def watch_on_a_host_catches_up_and_ends_when_it_is_cut_off(engine):
         require(responses.code() == grpc.StatusCode.UNAVAILABLE, responses.details())
 
 
+def require_quiet_watch_survives_a_flood(cluster):
+    with grpc.insecure_channel(cluster.endpoints) as channel, Line(cluster.host.resp_port, timeout=60) as line:
+        busy, quiet = stream(channel, key=b"{t}busy", prefix=True), stream(channel, key=b"{t}quiet")
+        token = [next(watch).token for watch in (busy, quiet)][1]
+        busy.cancel()
+        for number in range(4):
+            line.pipeline(("SET", "{t}quiet", f"{number}"), *[("SET", "{t}busy", "v" * 1_000_000)] * 15)
+        # Whether the connected watch falls behind depends on timing. The resumed one always does.
+        for watch in (quiet, stream(channel, key=b"{t}quiet", token=token)):
+            values = []
+            while len(values) < 4:
+                values += [event.value for event in next(watch).events]
+            require(values == [b"0", b"1", b"2", b"3"], values)
+
+
+def require_watch_limits_leave_room(cluster):
+    with grpc.insecure_channel(cluster.endpoints, [("grpc.use_local_subchannel_pool", 1)]) as channel:
+        # With the listing's prefix, these fill a shard too.
+        watches = [stream(channel, key=b"{j}%d/" % (number % 1_023), prefix=True) for number in range(1_024)]
+        for watch in watches:
+            next(watch)
+        extra = stream(channel, key=b"extra", seconds=5)
+        require(extra.code() == grpc.StatusCode.RESOURCE_EXHAUSTED and "1024 watches" in extra.details(), extra)
+        put = kv_pb2.Request(put=kv_pb2.Put(key=b"k", value=b"v"))
+        channel.unary_unary("/flotilla.v1.Kv/Call")(put.SerializeToString(), timeout=5)
+        for watch in watches:
+            watch.cancel()
+        require(next(stream(channel, key=b"new/", prefix=True)).token, "no token")
+
+
+@check(["rocksdb"], waits=True)
+def watch_of_a_slow_consumer_finishes_beside_floods_and_exhausted_limits(engine):
+    with one_host(engine, mode="proxy", shards=4).up() as cluster, grpc.insecure_channel(cluster.endpoints) as channel:
+        with Line(cluster.host.resp_port, timeout=60) as line:
+            line.pipeline(*(("SET", f"list/{number}", "v" * 10_000) for number in range(2_000)))
+        listing, keys = stream(channel, key=b"list/", prefix=True, initial=True), 0
+        next(listing)
+        # Any other call is cancelled after 35 s without progress.
+        resume_at = time.monotonic() + 42
+        require_quiet_watch_survives_a_flood(cluster)
+        require_watch_limits_leave_room(cluster)
+        time.sleep(max(0, resume_at - time.monotonic()))
+        for response in listing:
+            keys += len(response.events)
+            if response.caught_up:
+                break
+        require(keys == 2_000, keys)
+
+
+@check(["sqlite"], waits=True)
+def watch_command_resumes_after_a_long_outage(engine):
+    with (
+        one_host(engine).up() as cluster,
+        Background(cluster, "kv", "watch", "k") as patient,
+        Background(cluster, "kv", "watch", "k", "--timeout=3") as limited,
+    ):
+        for watch in (patient, limited):
+            watch.wait_for_note("watching")
+        cluster.host.crash()
+        time.sleep(12)
+        limited.require_exit(69, "--from")
+        cluster.start()
+        cluster.run("kv", "put", "k", "v", "--timeout", "60")
+        require(patient.process.poll() is None and patient.lines(1) == ["put\tk\tv"], patient.errors())
+        require([patient.errors().count(text) for text in ("interrupted", "has resumed")] == [1, 1], patient.errors())
+
+
 @check(["rocksdb"])
 def watch_needs_read_permission_and_ends_when_it_is_revoked(engine):
     kim = {"FLOTILLA_USER": "kim", "FLOTILLA_PASSWORD": PASSWORD}
@@ -190,7 +258,7 @@ def lock_runs_one_command_at_a_time_with_rising_tokens(engine):
     with one_host(engine).up() as cluster, contextlib.ExitStack() as stack:
         script = f"cd {cluster.path} && mkdir held && echo $FLOTILLA_FENCING_TOKEN >>tokens && sleep .1 && rmdir held"
         words = ["lock", "job", "--ttl", "10m", "--", "sh", "-c"]
-        holder = stack.enter_context(Background(cluster, *words, "trap 'exit 7' TERM; echo; sleep 90 & wait"))
+        holder = stack.enter_context(Background(cluster, *words, "trap 'kill $!; exit 7' TERM; sleep 90 & echo; wait"))
         holder.lines(1)
         require(cluster.cli("lock", "job", "--wait", "100ms", "--", "true")[0] == 2, "--wait")
         waiters = [stack.enter_context(Background(cluster, *words, script)) for _ in range(4)]
@@ -221,6 +289,65 @@ def lock_runs_one_command_at_a_time_with_rising_tokens(engine):
             shell.require_exit(0, "")
             require(shell.lines() == ["inherited", "put\tjob\tdata"], shell.lines())
         require("not a lock" in cluster.cli("lock", "job", "--", "true")[2] and cluster.get("job") == "data", "data")
+
+
+# It and its child print each signal. The pipe of wakeups counts them even if Python merges their handlers.
+SIGNAL_PRINTER = """
+import os, select, signal
+name, (reader, writer) = "command" if os.fork() else "child", os.pipe2(os.O_NONBLOCK)
+signal.set_wakeup_fd(writer)
+for number in (1, 2, 3, 10, 12, 15):
+    signal.signal(number, lambda *_: None)
+os.write(1, b"ready\\n")
+while select.select([reader], [], [], 30)[0]:
+    os.write(1, f"{name} {os.read(reader, 1)[0]}\\n".encode())
+"""
+
+
+def require_each_signal_arrives_once(cluster):
+    terminal, device = pty.openpty()
+    # Standard input is not the terminal, as in a pipeline.
+    script = f'exec setsid --ctty <{os.ttyname(device)} sh -c \'exec env --default-signal "$@" </dev/null\' sh "$@"'
+    words = [PROGRAM, "lock", "signals", "--", sys.executable, "-c", SIGNAL_PRINTER]
+    with (
+        os.fdopen(terminal, "wb", 0) as keyboard,
+        os.fdopen(device),
+        Background(cluster, "-c", script, "sh", *words, program="sh") as job,
+    ):
+        expected = job.lines(2)
+
+        def require_delivery(number, *receivers):
+            expected.extend(f"{name} {number:d}" for name in receivers)
+            time.sleep(0.3)
+            require(job.process.poll() is None and sorted(job.lines(len(expected))) == sorted(expected), job.lines())
+
+        keyboard.write(b"\x03")
+        require_delivery(signal.SIGINT, "command", "child")
+        os.killpg(job.process.pid, signal.SIGTERM)
+        require_delivery(signal.SIGTERM, "command", "child")
+        for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT, signal.SIGUSR1, signal.SIGUSR2):
+            job.process.send_signal(number)
+            require_delivery(number, "command")
+
+
+def require_descendants_keep_the_lock(cluster):
+    output = Path(cluster.path, "output")
+    script = f"echo data > >(sleep 1; echo; sleep 1; cat >{output}); exit 3"
+    with Background(cluster, "lock", "linger", "--", "bash", "-c", script) as job:
+        wait_for("the descendant", lambda: job.process.poll() is not None or job.lines())
+        require(cluster.get("linger"), "the lock was released before the descendant had finished")
+        job.require_exit(3, "")
+        require(output.read_text() == "data\n" and "killed" not in job.errors(), job.errors())
+    with Background(cluster, "lock", "linger", "--linger=200ms", "--", "sh", "-c", "sleep 90 & echo $!") as job:
+        job.require_exit(0, "raise --linger")
+        require(not Path(f"/proc/{job.lines(1)[0]}/cwd").exists(), "a descendant outlived the lock")
+
+
+@check(["rocksdb"])
+def lock_passes_each_signal_once_and_waits_for_descendants(engine):
+    with one_host(engine).up() as cluster:
+        require_each_signal_arrives_once(cluster)
+        require_descendants_keep_the_lock(cluster)
 
 
 @check(["rocksdb"], waits=True)
