@@ -63,6 +63,8 @@ package enum ClusterFeature: CaseIterable, Sendable {
     case renewals
     /// A put returns the key's version, and its session keeps that for a retry.
     case putVersions
+    /// Interests have an owner and can be released, and each one loses its history separately.
+    case fairWatches
 
     /// The cluster version that introduced the feature.
     package var version: ClusterVersion {
@@ -74,7 +76,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .largeResults, .scriptConfirmation, .requestBudgets, .scriptTimes, .writeAllowances: .v4
         case .collectionMaintenance, .scriptBatches, .wakeBatches, .keyspaceNotifications: .v4
         case .shardClockRestarts, .placementBySize, .hostSettings, .compressedArchives, .backupChecks: .v5
-        case .renewals, .putVersions: .v5
+        case .renewals, .putVersions, .fairWatches: .v5
         }
     }
 
@@ -115,6 +117,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .backupChecks: "this change of the backup schedule"
         case .renewals: "a renewal"
         case .putVersions: "the version of a put"
+        case .fairWatches: "releasing a watched key"
         }
     }
 }
