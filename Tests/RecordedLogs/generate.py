@@ -218,6 +218,14 @@ def group_log(version):
         log += [(20, 1, key, 0, 1, "x" * 100) for key in ["k"] + ["{t}busy"] * 20]
         other = (43, 1, "other", 8_000, 2_000, 1, 0, 1, 0, 1, 1, 99)
         log += [other, (43, 1, "{t}", 8_000, 2_000, 1, 0, 2), other]
+        # Renewals of a watched key: longer, shorter, with padding that is then trimmed, and of an absent key.
+        log.append((20, 17, 0, 0, 0, 1, "k", 1, "x", 0, 2, 450))
+        log += [(20, 17, 1, origin, session(), 0, 0, 1, "k", 6, 2, 2_000, 16), (20, 17, 0, 0, 0, 1, "k", 6, 2, 1, 16)]
+        log += [(bounds(60_000), 17, 0, 0, 0, 1, "k", 6, 2, 450, 16), (bounds(0), 9)]
+        log.append((20, 17, 0, 0, 0, 1, "absent", 6, 2, 450, 16))
+        # Puts whose session keeps their versions, in full and as a distance.
+        for _ in range(3):
+            log.append((20, 1, "k", 1, session(), 1, "x"))
     return log + [(9,)] * 20
 
 
