@@ -360,7 +360,7 @@ var targets: [Target] = [
     .executableTarget(
         name: "test-tool",
         dependencies: [
-            "Engines", "FlotillaCommandSupport", "FlotillaEngineBench", "FlotillaEngineFaults",
+            "Client", "Engines", "FlotillaCommandSupport", "FlotillaEngineBench", "FlotillaEngineFaults",
             "FlotillaInspectCommands", "FlotillaInspectFixtures", "FlotillaSharding", "Keyspace", "RaftLog",
             argumentParser,
         ],

@@ -86,7 +86,7 @@ def run_transcript(transcript: str) -> None:
 def docs_links_resolve(engine: str) -> None:
     """External URLs are not fetched."""
     broken = []
-    for pattern in ("*.md", "docs/**/*.md", "Examples/*/*.md", "Sources/**/*.md"):
+    for pattern in ("*.md", "docs/**/*.md", "Examples/*/*.md", "clients/*/*.md", "Sources/**/*.md"):
         for page in REPOSITORY.glob(pattern):
             for link in re.findall(r"\]\((?!https?:)([^)\s]+)\)", prose(page)):
                 path, _, anchor = link.partition("#")

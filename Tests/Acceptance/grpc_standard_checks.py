@@ -1,16 +1,13 @@
-"""The gRPC guide, reference and example; health, reflection and HTTP/2 behavior.
+"""The gRPC guide and reference; health, reflection and HTTP/2 behavior.
 
 The standard services are called with messages generated from the gRPC project's own definitions.
 """
 
-import os
 import re
 import runpy
 import socket
 import subprocess
-import sys
 import tempfile
-from contextlib import closing
 from pathlib import Path
 
 import grpc
@@ -21,11 +18,10 @@ from auth_cluster import PASSWORD, SecureHosts
 from checks import check
 from docs_checks import code_blocks
 from google.protobuf import descriptor_pool
-from harness import ROOT, Cluster, Failure, free_ports, require, wait_for
+from harness import ROOT, Cluster, require
 from rpc import kv_pb2
 
 SERVING, NOT_SERVING, SERVICE_UNKNOWN = 1, 2, 3
-EXAMPLE = f"{ROOT}/Examples/python/kv_client.py"
 
 
 def messages(proto):
@@ -174,74 +170,11 @@ def check_guide_snippets(cluster):
     require(cluster.run("kv", "ttl", "token") == b"endless\n", "the TTL was not removed")
 
 
-def check_example_program(cluster, password_file):
-    def run(*flags):
-        # Nothing listens at the first address.
-        endpoints = f"127.0.0.1:{free_ports(1)[0]},{cluster.endpoints}"
-        command = [sys.executable, EXAMPLE, endpoints, "--certs-dir", cluster.certs, *flags]
-        environment = dict(os.environ, PYTHONPATH=cluster.path)
-        return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60)
-
-    protos = ["flotilla/v1/kv.proto", "flotilla/v1/controller.proto"]
-    subprocess.run(["protoc", f"-I{ROOT}/Proto", f"--python_out={cluster.path}", *protos], check=True)
-    for done in (run(), run("--user", "ann", "--password-file", password_file)):
-        require(re.sub(r"in [6-9]\d s", "in 90 s", done.stdout) == code_blocks("docs/guides/grpc.md", "text"), done)
-    done = run("--user", "nobody", "--password-file", password_file)
-    require(done.returncode == 1 and done.stderr.startswith("kv_client.py: UNAUTHENTICATED"), done)
-
-
-class LostResponse(grpc.RpcError):
-    def code(self):
-        return grpc.StatusCode.UNAVAILABLE
-
-    def trailing_metadata(self):
-        return None
-
-
-class LoseResponses(grpc.UnaryUnaryClientInterceptor):
-    def intercept_unary_unary(self, continuation, details, request):
-        continuation(details, request).exception()
-        raise LostResponse()
-
-
-def check_example_client(cluster):
-    example = runpy.run_path(EXAMPLE)
-    tls = example["credentials"](Path(cluster.certs), "ann", PASSWORD)
-
-    def refusal(key):
-        try:
-            client.put(key, b"")
-        except example["RequestFailed"] as failure:
-            return failure.error.code, failure.maybe_executed
-        raise Failure(f"{key} was accepted")
-
-    with closing(example["Client"]([cluster.endpoints], tls, timeout=30)) as client:
-        require(refusal(b"other") == (kv_pb2.ERROR_CODE_FAILED_PRECONDITION, False), "a forbidden key")
-        require(refusal(b"example/" * 1_026) == (kv_pb2.ERROR_CODE_INVALID_ARGUMENT, False), "an oversized key")
-        client.put(b"example/brief", b"", ttl_ms=100)
-        wait_for("the key to expire", lambda: client.get(b"example/brief") is None)
-
-        # The large value ends its page, and exceeds gRPC's default message limit.
-        pairs = [(b"example/{a}0", bytes(5 << 20)), *((b"example/{%c}1" % tag, b"x") for tag in b"abcd")]
-        for key, value in pairs:
-            client.put(key, value)
-        require(list(client.scan(b"example/{")) == pairs, "the scan differs")
-
-        client._channels.appendleft(grpc.intercept_channel(client._channels[0], LoseResponses()))
-        client.append(b"example/once", b"x")
-        require(client.get(b"example/once") == b"x", "the retried append did not execute once")
-        client._channels.rotate()
-        require(refusal(b"other")[1], "a refusal hid the unknown outcome of an earlier attempt")
-
-
 @check(["rocksdb"])
-def docs_grpc_guide_and_example_run_with_tls(engine):
+def docs_grpc_guide_runs_with_tls(engine):
     with SecureHosts(engine, shards=4).up() as cluster:
         password_file = f"{cluster.certs}/admin.password"
         Path(password_file).write_text(PASSWORD + "\n")
         cluster.run("user", "add", "admin", "--role", "admin", "--new-password-file", password_file)
-        cluster.add_user("ann", "--read-write", "example/", password=PASSWORD)
         cluster.run("auth", "enable")
-        check_example_program(cluster, password_file)
         check_guide_snippets(cluster)
-        check_example_client(cluster)

@@ -96,6 +96,8 @@ DEFAULT_TIMERS = {
     "managed_hosts_rebuild_damaged_directories_and_refuse_copies",
     "pipelined_proxy_commands_execute_once_and_in_order_across_a_failover",
     "pops_of_clients_that_gave_up_are_requeued",
+    "python_calls_and_watches_leave_a_silent_host_and_write_once",
+    "python_swift_and_cli_holders_exclude_each_other_through_a_killed_host",
     "redis_blocking_pops_survive_failover_and_migration",
     "redis_clients_follow_shards_and_leaders",
     "redis_scripts_on_one_key_all_make_progress",

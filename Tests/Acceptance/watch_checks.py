@@ -5,7 +5,6 @@ import json
 import os
 import signal
 import subprocess
-import sys
 import tempfile
 import time
 from pathlib import Path
@@ -14,7 +13,7 @@ import grpc
 
 from auth_cluster import PASSWORD, SecureHosts
 from checks import check
-from harness import PROGRAM, ROOT, Writers, require, wait_for
+from harness import PROGRAM, Writers, require, wait_for
 from managed_cluster import ManagedCluster, one_host, two_groups
 from redis_checks import Line
 from rpc import watch_pb2
@@ -119,22 +118,6 @@ def watch_tokens_expire_after_a_restore_or_a_forced_recovery(engine):
                 require(code == 2 and "list again" in error, f"exit {code}: {error}")
                 each.run("kv", "put", "k", "new")
                 require(watch.events(1)[0]["value"] == "new", "a new watch gets old changes")
-
-
-@check(["rocksdb"])
-def watch_python_example_discovers_services_through_a_host_restart(engine):
-    with one_host(engine).up() as cluster:
-        subprocess.check_call(["protoc", f"-I{ROOT}/Proto", f"--python_out={cluster.path}", "flotilla/v1/watch.proto"])
-        cluster.run("kv", "put", "web/1", "one")
-        words = [f"{ROOT}/Examples/python/discover.py", cluster.endpoints, "web/"]
-        with Background(cluster, *words, program=sys.executable, env={"PYTHONPATH": cluster.path}) as example:
-            example.lines(1)
-            cluster.host.kill(signal.SIGTERM)
-            cluster.start()
-            cluster.run("kv", "put", "web/2", "two", "--timeout", "60")
-            example.lines(2)
-            cluster.run("kv", "put", "web/1", "one", "--ttl", "100ms")
-            require(example.lines(3) == ["['one']", "['one', 'two']", "['two']"], example.lines())
 
 
 @check(["sqlite"], waits=True)

@@ -12,8 +12,9 @@ enum TestTool {
         case "drills": try runDrills(arguments)
         case "snapshot": runSnapshotCommand(arguments)
         case "write-cost": runWriteCost(arguments)
+        case "lock": runLockHolder(arguments)
         default:
-            note("usage: test-tool engine|durability|drills|snapshot|write-cost [ARGUMENT…]")
+            note("usage: test-tool engine|durability|drills|snapshot|write-cost|lock [ARGUMENT…]")
             exit(64)
         }
     }
