@@ -74,7 +74,7 @@ class Client:
         return Entry(key, result.value, result.version) if result.found else None
 
     def put(self, key: str | bytes, value: str | bytes, ttl: float | None = None) -> int:
-        """Returns the key's new version. Without `ttl`, the key does not expire."""
+        """Returns the key's new version. Without `ttl`, the key does not expire. With it, this also reads the key."""
         if ttl is None:
             put = {"key": encode("key", key), "value": encode("value", value)}
             return self._requests.send({"put": put}, is_write=True).put.version

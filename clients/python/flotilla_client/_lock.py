@@ -137,7 +137,8 @@ class Lock(Keeper):
             with self._watch as watch, suppress(FlotillaError):
                 for update in watch:
                     is_listed |= bool(update.events)
-                    if any(event.value != self._value for event in update.events) or update.caught_up and not is_listed:
+                    values = {event.value for event in update.events if event.version >= self.fencing_token}
+                    if values - {self._value} or update.caught_up and not is_listed:
                         self._stop()
             self._watch = Watch(self._requests, _wire.WatchRequest(key=self._key, initial=True))
             self._stopped.wait(REWATCH_SECONDS)
