@@ -59,7 +59,7 @@ final class KvUnaryCall: StreamSpeaker {
         if caller.hasExpired { return change { $0.status = .failed(.deadlineExceeded) } }
         if case .failed(let error) = response.result { return change { $0.status = .failed(RPCError(error)) } }
         let lease = response.payloadBytes < Self.countedBytesMin ? nil : account.charge(response.payloadBytes)
-        change { ($0.answer, $0.lease) = (KvResponse(id: $0.id, response.result), lease) }
+        change { ($0.answer, $0.lease) = (KvResponse(id: $0.id, response.result, version: response.version), lease) }
     }
 
     private func change(_ body: (inout State) -> Void) {
