@@ -69,6 +69,8 @@ import Testing
             while kinds.count < 3 { kinds += try await updates.next()?.events.map(\.kind) ?? [.expire] }
             // A slow machine may let it expire before the delete.
             #expect(kinds[0] == .put && kinds[1] != .put && kinds[2] == .put)
+            try await client.limit("s", to: nil)
+            while try await client.remaining("s") == .endless { try await Task.sleep(for: .milliseconds(50)) }
             await registration.remove()
             #expect(try await client.get("s") == nil)
 

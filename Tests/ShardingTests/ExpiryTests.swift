@@ -79,7 +79,10 @@ import Testing
         let step = command("{k}", .limit(.lasts(Milliseconds(renewal.ttl)), if: .renewal))
         try propose(step, to: group, at: 2_000, fast: Milliseconds(renewal.lead))
         #expect(try exists(in: group, at: 2_500))
-        #expect(try group.record(of: "{k}")?.end == start + Milliseconds(max(10_000, 2_000 + renewal.ttl)))
+        // An entry without time bounds does not tell how much of a padded TTL has elapsed.
+        let expiry =
+            firstLead > 0 && renewal.lead == 0 ? 2_500 + max(10_000, renewal.ttl) : max(10_000, 2_000 + renewal.ttl)
+        #expect(try group.record(of: "{k}")?.end == start + Milliseconds(expiry))
     }
 
     @Test func renewalIsNotTrimmed() throws {

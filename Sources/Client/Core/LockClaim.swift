@@ -83,9 +83,10 @@ package struct LockClaim: Sendable {
 }
 
 extension KvTransaction {
-    /// Renews a key if it has this value.
+    /// Renews a key if it has this value. A TTL that was removed is set again, or the key would outlive its owner.
     package static func renewal(of key: [UInt8], value: [UInt8], ttl: Duration) -> KvTransaction {
-        let step = KeyStep(key, .limit(.lasts(ttl.wholeMilliseconds), if: .renewal))
-        return KvTransaction([step], guards: [KeyGuard(key, .equal(value))])
+        let lifetime = KeyLifetime.lasts(ttl.wholeMilliseconds)
+        let steps = [KeyStep(key, .limit(lifetime, if: .renewal)), KeyStep(key, .limit(lifetime, if: .isEndless))]
+        return KvTransaction(steps, guards: [KeyGuard(key, .equal(value))])
     }
 }

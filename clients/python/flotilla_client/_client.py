@@ -80,7 +80,8 @@ class Client:
             return self._requests.send({"put": put}, is_write=True).put.version
         # All writes of a transaction get one version. Reading it from an empty value keeps the response small.
         steps = [Step.put(key, b""), Step.get(key), Step.put(key, value, ttl)]
-        return self._requests.send(transaction(steps, []), is_write=True).transaction.steps[1].record.version
+        entry = self.transact(steps).results[1]
+        return entry.version if isinstance(entry, Entry) else 0
 
     def delete(self, key: str | bytes) -> bool:
         """Returns whether the key existed."""

@@ -5,7 +5,7 @@ import logging
 from ._errors import FlotillaError
 from ._keeper import RETRY_SECONDS, Keeper
 from ._requests import now
-from ._values import Step, renewal, transaction
+from ._values import Step, renewal, step_result, transaction
 
 _log = logging.getLogger("flotilla_client")
 
@@ -30,7 +30,8 @@ class Registration(Keeper):
         return self
 
     def _write(self) -> None:
-        self._requests.send(transaction([Step.put(self._key, self._value, self._ttl)], []), is_write=True)
+        step = Step.put(self._key, self._value, self._ttl)
+        step_result(step, self._requests.send(transaction([step], []), is_write=True).transaction.steps[0])
 
     def _renew(self) -> None:
         request, due, is_failing = renewal(self._key, self._value, self._ttl), self._due, False

@@ -141,7 +141,9 @@ def transaction(steps: list[Step], guards: list[Guard], all_or_nothing: bool = F
 
 def renewal(key: bytes, value: bytes, ttl: float) -> dict[str, Any]:
     """Its `carried_out` says whether the key still has the value. It is idempotent, and so needs no session."""
-    return transaction([Step(key, {"limit": {"lifetime": lifetime(ttl), "renewal": True}})], [Guard.equal(key, value)])
+    # The second step restores a TTL that was removed.
+    steps = [Step(key, {"limit": {"lifetime": lifetime(ttl), option: True}}) for option in ("renewal", "if_endless")]
+    return transaction(steps, [Guard.equal(key, value)])
 
 
 def removal(key: bytes, value: bytes) -> dict[str, Any]:
