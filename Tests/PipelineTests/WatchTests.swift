@@ -342,6 +342,19 @@ private final class TestWatch: @unchecked Sendable {
         #expect(throws: WatchFailure.expired) { try rig.resumed(first.token, .prefix("b")) }
     }
 
+    @Test func aReleaseOnAnotherNodeCostsNoReadPerWatcher() throws {
+        let rig = try Rig()
+        let watches = try (0..<100).map { _ in try rig.started(.prefix("a")) }
+        let visitor = TestWatch(rig.node, WatchHub(rig.node.pipeline), .prefix("a"), .now, as: .anonymous)
+        try visitor.read()
+        visitor.close()
+        let before = rig.node.reads
+        try rig.pass(seconds: 3)
+        try rig.node.put("a", "1")
+        for watch in watches { #expect(try watch.read() == ["put a=1"]) }
+        #expect(rig.node.reads - before < 50)
+    }
+
     @Test(arguments: ["3 watched prefixes", "3 watchers"]) func oneUserCannotTakeAWholeLimit(limit: String) throws {
         let rig = try Rig { if limit == "3 watchers" { $0.watchersMax = 4 } else { $0.interests.prefixes = 4 } }
         let mask = SessionMask(high: 1, low: 1)

@@ -57,8 +57,8 @@ extension WatchTable {
     private mutating func append(_ page: HistoryPage, to feed: ShardFeed) {
         for target in page.lapsed {
             for watcher in subscriptions[target]?.watchers ?? [] { watcher.detach(from: feed) }
-            renew(target, within: 0)
         }
+        for target in page.lapsed + page.released { renew(target, within: 0) }
         var (notified, previous) = (Set<WatchTarget>(), WatchTarget?.none)
         for event in page.events {
             _ = event.key.withUnsafeBytes { key in

@@ -185,7 +185,8 @@ extension GroupMachine {
             state.gaps?.lastRemoval = place.version
             try save(state, at: place, &context)
         }
-        try appendHistory(.lapse, key: Interest.key(target), value: [UInt8](), at: place, &context)
+        let value: [UInt8] = interest == nil ? [] : [1]
+        try appendHistory(.lapse, key: Interest.key(target), value: value, at: place, &context)
     }
 
     private mutating func save(

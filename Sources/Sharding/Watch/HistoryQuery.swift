@@ -104,8 +104,13 @@ package struct HistoryPage: Sendable, Equatable {
     /// Where a partial listing continues.
     package var lastKey: [UInt8] = []
     package var events: [WatchEvent] = []
-    /// The targets whose changes may be missing from the page, or whose interests were released within it.
+    /// The targets whose changes may be missing from the page.
     package var lapsed: [WatchTarget] = []
+    /// The targets whose interests were released within the page. Their changes are still recorded.
+    package var released: [WatchTarget] = []
+
+    /// In the status byte: `released` follows. Only cluster version 5 has releases.
+    private static let releasedFlag: UInt8 = 0x80
 
     package init(_ cursor: HistoryQuery.Cursor, _ status: Status) {
         (shard, self.status, next) = (cursor.shard, status, cursor.position)
@@ -116,7 +121,9 @@ package struct HistoryPage: Sendable, Equatable {
         for page in pages {
             writer.varint(page.shard.index)
             writer.position(page.next)
-            writer.byte(page.status.rawValue)
+            writer.byte(page.status.rawValue | (page.released.isEmpty ? 0 : releasedFlag))
+            if !page.released.isEmpty { writer.varint(page.released.count) }
+            for target in page.released { target.encode(to: &writer) }
             writer.blob(page.lastKey)
             writer.varint(page.lapsed.count)
             for target in page.lapsed { target.encode(to: &writer) }
@@ -137,8 +144,12 @@ package struct HistoryPage: Sendable, Equatable {
         var (reader, pages) = (ByteReader(bytes, place: "history page"), [HistoryPage]())
         while !reader.isAtEnd {
             let cursor = try HistoryQuery.Cursor(ShardID(clamping: reader.varint()), reader.position())
-            guard let status = Status(rawValue: try reader.byte()) else { throw CodingError("history page") }
+            let code = try reader.byte()
+            guard let status = Status(rawValue: code & ~releasedFlag) else { throw CodingError("history page") }
             var page = HistoryPage(cursor, status)
+            if code & releasedFlag != 0 {
+                for _ in 0..<(try reader.count()) { page.released.append(try WatchTarget(from: &reader)) }
+            }
             page.lastKey = try reader.blob()
             for _ in 0..<(try reader.count()) { page.lapsed.append(try WatchTarget(from: &reader)) }
             for _ in 0..<(try reader.count()) {

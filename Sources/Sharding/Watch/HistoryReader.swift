@@ -110,7 +110,9 @@ package struct HistoryReader {
                         kind, key: Array(row.key), value: Array(row.value), collection: row.type.collectionName,
                         at: row.position))
             } else if row.kind == .lapse {
-                if target == nil { page.lapsed.append(Interest.target(ofKey: Array(row.key))) }
+                guard target == nil else { continue }
+                let affected = Interest.target(ofKey: Array(row.key))
+                if row.value.isEmpty { page.lapsed.append(affected) } else { page.released.append(affected) }
             } else if let lastKept = row.value.withUnsafeBytes({ bigEndianNumber($0) }),
                 cursor.position > HistoryPosition(version: lastKept.addingClamped(1))
             {

@@ -131,7 +131,7 @@ struct HistoryRow {
     enum Kind: UInt8 {
         case put = 1
         case delete, expire
-        /// An interest has lapsed, or was released or displaced. The key is that of its row.
+        /// An interest has lapsed, or was displaced. The key is that of its row. With a value, it was only released.
         case lapse
         /// A recovered group has skipped the versions between the value (8 bytes, big-endian) and this row's.
         case skip
