@@ -81,6 +81,10 @@ def refusals():
     for size in ((8 << 20) + 1, 40 << 20):
         with raises(flotilla.RefusedError, "bytes"):
             client.put(key("k"), bytes(size))
+    for write in (client.put, client.register):
+        with raises(flotilla.RefusedError):
+            write(key("oversized"), bytes((8 << 20) + 1), ttl=60)
+        assert client.get(key("oversized")) is None
     with raises(TypeError, "value"):
         client.put(key("k"), 5)
     with raises(ValueError, "ttl"):
