@@ -360,7 +360,7 @@ var targets: [Target] = [
     .executableTarget(
         name: "test-tool",
         dependencies: [
-            "Client", "Engines", "FlotillaCommandSupport", "FlotillaEngineBench", "FlotillaEngineFaults",
+            "Engines", "FlotillaCommandSupport", "FlotillaEngineBench", "FlotillaEngineFaults",
             "FlotillaInspectCommands", "FlotillaInspectFixtures", "FlotillaSharding", "Keyspace", "RaftLog",
             argumentParser,
         ],
@@ -576,6 +576,8 @@ if !coreOnly {
             linkerSettings: [
                 .unsafeFlags(withinIt, .when(platforms: [.linux], configuration: .release)), .unsafeFlags(counted),
             ]),
+        .executableTarget(
+            name: "lock-holder", dependencies: ["Client"], path: "Tests/LockHolder", swiftSettings: tests),
         .testTarget(
             name: "CommandTests",
             dependencies: [

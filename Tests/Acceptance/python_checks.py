@@ -99,7 +99,7 @@ def python_calls_and_watches_leave_a_silent_host_and_write_once(engine):
             wait_for("every event, once", lambda: seen == expected, 15)
 
 
-@check(["mixed"], builds=["test-tool"], waits=True)
+@check(["mixed"], builds=["lock-holder"], waits=True)
 def python_swift_and_cli_holders_exclude_each_other_through_a_killed_host(engine):
     with ManagedCluster(engine, shards=2).up() as cluster, contextlib.ExitStack() as stack:
         victim, hosts = leader_first(cluster)
@@ -129,7 +129,7 @@ def python_swift_and_cli_holders_exclude_each_other_through_a_killed_host(engine
 
         script = 'echo "cli $FLOTILLA_FENCING_TOKEN enter"; sleep .05; echo "cli $FLOTILLA_FENCING_TOKEN leave"'
         loop = 'for _ in $(seq 1000); do "$0" lock job -- sh -c "$1"; sleep .1; done'
-        for command in ([built("test-tool"), "lock", ",".join(hosts), "job"], ["sh", "-c", loop, PROGRAM, script]):
+        for command in ([built("lock-holder"), ",".join(hosts), "job"], ["sh", "-c", loop, PROGRAM, script]):
             holder = subprocess.Popen(
                 command, stdout=log, stderr=subprocess.DEVNULL, env=cluster.environment(), process_group=0)
             stack.callback(holder.wait)

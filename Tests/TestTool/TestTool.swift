@@ -12,9 +12,8 @@ enum TestTool {
         case "drills": try runDrills(arguments)
         case "snapshot": runSnapshotCommand(arguments)
         case "write-cost": runWriteCost(arguments)
-        case "lock": runLockHolder(arguments)
         default:
-            note("usage: test-tool engine|durability|drills|snapshot|write-cost|lock [ARGUMENT…]")
+            note("usage: test-tool engine|durability|drills|snapshot|write-cost [ARGUMENT…]")
             exit(64)
         }
     }
