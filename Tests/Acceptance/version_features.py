@@ -19,6 +19,8 @@ VERSION_4_PROTECTIONS = [
 VERSION_5_PROTECTIONS = [
     "timely expiry in shards that migrated while clocks disagreed",
     "placement of shards by size and free disk space",
+    "watches that other clients cannot end or crowd out",
+    "lock renewals that keep the key's version",
 ]
 PROXY = ["--resp-proxy"]
 SCRIPT = "redis.call('pexpire', KEYS[1], 90000) return redis.call('hincrby', KEYS[1], 'a', 1)"

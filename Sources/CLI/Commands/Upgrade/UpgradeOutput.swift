@@ -38,6 +38,8 @@ struct UpgradeOutput: Encodable {
         .writeAllowances: "exact admission of writes on a nearly full disk",
         .shardClockRestarts: "timely expiry in shards that migrated while clocks disagreed",
         .placementBySize: "placement of shards by size and free disk space",
+        .fairWatches: "watches that other clients cannot end or crowd out",
+        .renewals: "lock renewals that keep the key's version",
     ]
 
     var state: State
