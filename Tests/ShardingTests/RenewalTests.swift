@@ -46,7 +46,9 @@ import Testing
 
     @Test func neverShortensAddsOrRevives() throws {
         let group = try Group.finalized(at: .v5)
-        _ = try group.run([command("long", .set(value: [1], .lasts(9_000))), command("short", .set(value: [1], .lasts(5)))])
+        _ = try group.run([
+            command("long", .set(value: [1], .lasts(9_000))), command("short", .set(value: [1], .lasts(5))),
+        ])
         try group.run(command("plain", .set(value: [1])))
         let before = try ["long", "plain"].map(group.record)
         group.now += 5
