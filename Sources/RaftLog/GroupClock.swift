@@ -34,7 +34,7 @@ public struct SteadyClock: Sendable {
     static let timeMax: Milliseconds = 100_000_000_000_000
 }
 
-/// Derives log time and bounds on true time from the voters' clocks (docs/internals/sessions-and-time.md).
+/// Derives log time and bounds on true time from the voters' clocks (docs/internals/raft.md).
 ///
 /// Every quorum contains a correct clock if a majority is correct. A time that a quorum has reached is therefore not in
 /// the future, and a time that a quorum has not passed is not in the past.

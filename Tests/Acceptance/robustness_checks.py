@@ -1,4 +1,4 @@
-"""What once broke, in the smallest way to it (docs/internals/testing.md)."""
+"""What once broke, in the smallest way to it (CONTRIBUTING.md)."""
 
 import json
 import os

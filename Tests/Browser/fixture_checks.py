@@ -177,6 +177,17 @@ def large_cluster_is_bounded(browser):
 
 
 @check
+def overview_counts_hosts_and_names_the_last_backup(browser):
+    with Fixture(ticking=False) as fixture:
+        open_page(browser, fixture.url, "overview")
+        browser.wait_for("/Last backup/.test(panel.innerText)", 10)
+        tiles = " ".join(text(browser, ":has(> .tile)").split())
+        for wanted in ["Hosts 1 none down", "Last backup – no schedule", "Migrations", "Version"]:
+            expect(wanted in tiles, tiles)
+        clean(browser)
+
+
+@check
 def hosts_page_shows_waits_as_text(browser):
     with Fixture(ticking=False) as fixture:
         open_page(browser, fixture.url, "hosts")
@@ -245,7 +256,7 @@ def disagreeing_replicas_are_not_healthy(browser):
         open_page(browser, fixture.url, "overview", 60)
         has(browser, "#banners", "Replicas disagree in 1 group")
         tiles = text(browser, ":has(> .tile)")
-        expect("Inconsistent" in tiles and "Healthy" not in tiles, tiles)
+        expect("Inconsistent" in tiles and "all healthy" not in tiles, tiles)
         open_page(browser, fixture.url, "topology?group=100&open=100", 60)
         has(browser, "#panel", "✕ replicas disagree")
         has(browser, "#panel", "shard 3 is damaged")

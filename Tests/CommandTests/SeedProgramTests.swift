@@ -50,7 +50,8 @@ import Testing
     @Test func durationsAreGos() {
         for (text, expected): (String, Duration?) in [
             ("5s", .seconds(5)), ("250ms", .milliseconds(250)), ("1m30s", .seconds(90)), ("1.5s", .milliseconds(1500)),
-            ("5", nil), ("s", nil), ("", nil), ("5s ", nil), ("-5s", nil), ("5x", nil), ("1e9s", nil),
+            ("5", .seconds(5)), ("nan", nil), ("-5", nil), ("s", nil), ("", nil), ("5s ", nil), ("-5s", nil),
+            ("5x", nil), ("1e9s", nil),
         ] {
             #expect(GoDuration(argument: text)?.value == expected, "\(text)")
         }

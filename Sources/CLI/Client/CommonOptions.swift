@@ -4,14 +4,15 @@ package import FlotillaCommandSupport
 import FoundationEssentials
 
 package struct ClusterOptions: ParsableArguments {
-    @Option(
-        help: "The controllers' addresses, HOST:PORT,… (default: FLOTILLA_ENDPOINTS, else localhost:50051 to 50053).")
-    package var endpoints: String?
+    package static let endpointsHelp: ArgumentHelp = ArgumentHelp(
+        "The addresses of some hosts, HOST:PORT,… (default: FLOTILLA_ENDPOINTS, else localhost:50051 to 50053).")
+
+    @Option(help: endpointsHelp) package var endpoints: String?
 
     @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format: table or json.")
     package var format: OutputFormat = .table
 
-    @Option(help: "Give up after this many seconds, greater than 0.")
+    @Option(help: "Give up after this time, greater than 0 (default: 10s).", transform: Units.seconds)
     package var timeout: Double = 10
 
     @OptionGroup(title: "Security") var credentials: ClientSecurityOptions

@@ -102,10 +102,12 @@ package enum Program {
         guard !text.isEmpty else { return code.rawValue }
         guard code != .success else {
             // Help, the version, a script for a shell.
-            do { try StandardOutput.writeLine(text) } catch { return end(error, arguments) }
+            do { try StandardOutput.writeLine(CommandHelp.hidingAliases(in: text)) } catch {
+                return end(error, arguments)
+            }
             return code.rawValue
         }
-        sayTyped(text)
+        sayTyped((code == .validationFailure ? CommandHelp.unknownSubcommand(in: arguments) : nil) ?? text)
         if code == .validationFailure, let hint = DashHint.hint(arguments) { sayTyped(hint) }
         return code.rawValue
     }
@@ -132,16 +134,25 @@ package struct Flotilla: AsyncParsableCommand {
               flotilla kv put hello world
               flotilla kv get hello
 
+            --endpoints or FLOTILLA_ENDPOINTS gives the addresses of some hosts. Durations look like 500ms, 5s or \
+            10m, and sizes like 64MiB or 1GiB.
+
             Exit codes: 0 ok, 1 failed, 2 not found, compare failed or data damaged, 64 usage, 69 unavailable, 75 \
             outcome unknown.
-            FLOTILLA_ENDPOINTS sets the controller addresses (HOST:PORT,HOST:PORT,…).
             """,
         version: versionText,
-        subcommands: [
-            StartCommand.self, InitCommand.self, HostCommand.self,
-            KvVerb.self, ControllerVerb.self, GroupVerb.self, HealthCommand.self, LocalVerb.self, BenchVerb.self,
-            SnapshotVerb.self,
-            BackupVerb.self, DashboardVerb.self, UpgradeCommand.self, UserCommand.self, RoleCommand.self,
-            AuthCommand.self, CertCommand.self, LockCommand.self, LockGuardCommand.self,
+        groupedSubcommands: [
+            CommandGroup(
+                name: "Cluster",
+                subcommands: [
+                    StartCommand.self, InitCommand.self, StatusCommand.self, HealthCommand.self, HostCommand.self,
+                    UpgradeCommand.self,
+                ]),
+            CommandGroup(name: "Data", subcommands: [KvVerb.self, LockCommand.self, LockGuardCommand.self]),
+            CommandGroup(name: "Backup", subcommands: [BackupVerb.self, SnapshotVerb.self]),
+            CommandGroup(
+                name: "Security", subcommands: [CertCommand.self, UserCommand.self, RoleCommand.self, AuthCommand.self]),
+            CommandGroup(name: "Shard and engine", subcommands: [ControllerVerb.self, GroupVerb.self, BenchVerb.self]),
+            CommandGroup(name: "Hand-run node", subcommands: [LocalVerb.self, DashboardVerb.self]),
         ])
 }

@@ -81,9 +81,8 @@ extension EngineError {
     package var sentence: String {
         guard case .locked(let path, _) = self else { return description }
         guard let identity = try? NodeDirectory.identity(at: path) else { return description }
-        let server = identity.role == "controller" ? "the controller" : "a node of group \(identity.groupId)"
-        return "\(self), or ask it for a snapshot while it runs (flotilla snapshot save --endpoint HOST:PORT --out "
-            + "SNAPSHOT, with the address of \(server))"
+        return "\(self), or save a snapshot while it runs (flotilla snapshot save --endpoints HOST:PORT --group "
+            + "\(identity.groupId) --out SNAPSHOT)"
     }
 }
 

@@ -56,6 +56,9 @@ static const unsigned char heatmap_js[] = {
 static const unsigned char history_js[] = {
 #embed "pages/history.js"
 };
+static const unsigned char hostfeed_js[] = {
+#embed "pages/hostfeed.js"
+};
 static const unsigned char hosts_js[] = {
 #embed "pages/hosts.js"
 };
@@ -122,6 +125,7 @@ static const flotilla_page flotilla_pages[] = {
     PAGE("group.js", "text/javascript; charset=utf-8", group_js),
     PAGE("heatmap.js", "text/javascript; charset=utf-8", heatmap_js),
     PAGE("history.js", "text/javascript; charset=utf-8", history_js),
+    PAGE("hostfeed.js", "text/javascript; charset=utf-8", hostfeed_js),
     PAGE("hosts.js", "text/javascript; charset=utf-8", hosts_js),
     PAGE("icon.svg", "image/svg+xml", icon_svg),
     PAGE("index.html", "text/html; charset=utf-8", index_html),

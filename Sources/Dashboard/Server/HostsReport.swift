@@ -5,6 +5,8 @@ struct HostsReport: Encodable {
     struct Backup: Encodable {
         let summary: String
         let problem: String?
+        /// Of the newest verified backup. Absent if there is none.
+        let ageSeconds: UInt64?
     }
 
     let managed: Bool = true
@@ -23,5 +25,6 @@ extension HostsReport.Backup {
         let interval = schedule.isPaused ? "Paused" : "Every \(schedule.settings.everySeconds) s"
         summary = "\(interval). Verified backups: \(schedule.usable.count)\(newest)."
         problem = registry.backupProblems(now: now).first?.text
+        ageSeconds = schedule.usable.isEmpty ? nil : schedule.ageSeconds(now: now)
     }
 }

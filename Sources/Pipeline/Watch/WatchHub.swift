@@ -5,7 +5,7 @@ internal import FlotillaSharding
 package import Keyspace
 internal import Synchronization
 
-/// Serves a node's watchers (docs/internals/watch.md). It authorizes them, and runs `WatchTable` on the pipeline.
+/// Serves a node's watchers (docs/internals/data-model.md). It authorizes them, and runs `WatchTable` on the pipeline.
 package final class WatchHub: Sendable {
     private static let tickInterval: UInt64 = 1_000
 

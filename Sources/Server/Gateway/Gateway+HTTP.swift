@@ -39,7 +39,7 @@ extension Gateway {
             return await pages.answer(request, access: state.access)
         }
         http.withLock { $0 = listener }
-        state.log.info(
+        state.log.notice(
             "serving the dashboard and metrics on \(options.tls == nil ? "http" : "https")://\(listener.endpoint)")
     }
 

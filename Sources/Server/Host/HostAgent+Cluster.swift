@@ -74,7 +74,7 @@ extension HostAgent {
             directory.contents.registry = nil
             throw KvError(.failedPrecondition, "\(options.address) cannot save its state: \(error)")
         }
-        log.info("joined the cluster as host \(id)")
+        log.notice("joined the cluster as host \(id)")
         follow(cluster)
         reportWakeup.signal()
     }
@@ -194,7 +194,7 @@ extension HostAgent {
             try await options.gateway.checkEngine(engine, controllers: cluster.controllers)
             try join(cluster)
         } else if !exchange(&contact.hasLoggedWait, with: true) {
-            log.info(
+            log.notice(
                 "waiting for the hosts in --join; for a new cluster, run `flotilla init --endpoints \(options.address)`"
             )
         }

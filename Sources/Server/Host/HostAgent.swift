@@ -167,7 +167,7 @@ package actor HostAgent {
             }
             deleting.remove(name)
             guard !fileExists(path) else { return }
-            log.info("deleted replica \(name)")
+            log.notice("deleted replica \(name)")
             replicas[name] = nil
             directory.contents.created.remove(name)
             reportWakeup.signal()

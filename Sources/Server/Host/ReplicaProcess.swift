@@ -81,12 +81,12 @@ final class ReplicaProcess {
 
     private func start(_ arguments: ReplicaArguments, bootstraps: Bool) throws {
         if arguments.replica.state == .restoring, !hasDirectory {
-            log.info("restoring replica \(name)")
+            log.notice("restoring replica \(name)")
             return try spawn(.restore, ReplicaRestore.job(arguments, engine: engine, directory: path).words())
         }
         if convertsNext || EngineConversion(path).isUnfinished {
             let target = exchange(&convertsNext, with: false) ? arguments.options.engine : nil
-            if let target { log.info("converting replica \(name) from \(engine) to \(target)") }
+            if let target { log.notice("converting replica \(name) from \(engine) to \(target)") }
             return try spawn(.convert, ["host", "convert-replica", "--", path] + (target.map { [$0.rawValue] } ?? []))
         }
         engine = try NodeDirectory.identity(at: path)?.engineName ?? engine

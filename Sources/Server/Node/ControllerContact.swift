@@ -56,7 +56,7 @@ final class ControllerContact: Sendable {
             state.failingSince = nil
             return (exchange(&state.isLost, with: false), state.members)
         }
-        if wasLost { log.info("the controller is reachable again") }
+        if wasLost { log.notice("the controller is reachable again") }
         guard !members.isEmpty, Set(members) != known else { return }
         do {
             try await replaceFile(Self.file, in: directory, with: Array((members.joined(separator: "\n") + "\n").utf8))

@@ -16,7 +16,7 @@ extension Node {
         let isExpired = alarms[.invalidCertificate] != nil
         guard isExpired || space.isShort, let successor = await fitSuccessor(needsSpace: !isExpired) else { return }
         let cause = isExpired ? "certificate is no longer valid" : "disk is full"
-        log.info("this node's \(cause); transferring leadership to node \(successor)")
+        log.notice("this node's \(cause); transferring leadership to node \(successor)")
         host?.transferLeadership(to: successor)
     }
 

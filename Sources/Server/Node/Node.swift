@@ -410,7 +410,7 @@ final class Node<Machine: StateMachine>: Sendable {
         case .waits(let name?): log.warning("apply is paused until \(name) is fetched")
         case .waits(nil):
             alarms[.unsupportedEntry] = nil
-            log.info("apply resumed")
+            log.notice("apply resumed")
         case .synced(let nanoseconds): metrics.diskSync.record(nanoseconds)
         case .noSpace(let place):
             log.error("no space left: \(place); writes wait until space is freed")
@@ -431,7 +431,7 @@ final class Node<Machine: StateMachine>: Sendable {
                     """
                 )
             } else {
-                log.info("this machine's clock runs steadily again")
+                log.notice("this machine's clock runs steadily again")
             }
         case .failed(let error):
             log.critical("the replica has stopped: \(error)")

@@ -92,7 +92,7 @@ final class PeerProbe: Sendable {
             defer { peers[member.id] = peer }
             return exchange(&peer.missedProbes, with: 0)
         }
-        if missed >= Self.missedProbesMax { log.info("member \(member.id) at \(member.address) is reachable again") }
+        if missed >= Self.missedProbesMax { log.notice("member \(member.id) at \(member.address) is reachable again") }
     }
 
     /// Those of these forms that no other member is known to lack, also none that is away by now.

@@ -70,7 +70,7 @@ package final class SpaceGuard: DiskMeter {
         var report = gauge.report(sample(isStalled: isStalled), applied: applied)
         report.fileSystem = fileSystem
         state.withLock { ($0.gauge, $0.report) = (gauge, report) }
-        if report.level == .normal, wasShort { log.info("disk space is available again in \(directory.path)") }
+        if report.level == .normal, wasShort { log.notice("disk space is available again in \(directory.path)") }
         if report.level != .normal, !wasShort {
             log.error("the disk of \(directory.path) is nearly full; only deletes are accepted until space is freed")
         }

@@ -36,7 +36,7 @@ struct VersionActivator<Machine: StateMachine>: Sendable {
         guard try node.activeVersion() >= version else {
             throw KvError(.busy, "the membership changed during the activation; try again")
         }
-        node.log.info("activated cluster version \(version)")
+        node.log.notice("activated cluster version \(version)")
     }
 }
 

@@ -4,7 +4,7 @@ internal import FlotillaDataModel
 internal import Keyspace
 internal import RaftLog
 
-/// Records the changes of watched keys as rows of their shard (docs/internals/watch.md).
+/// Records the changes of watched keys as rows of their shard (docs/internals/data-model.md).
 extension GroupMachine {
     // MARK: - Changes
 

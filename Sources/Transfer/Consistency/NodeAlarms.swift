@@ -18,7 +18,7 @@ package final class NodeAlarms: Sendable {
         get { messages.withLock { $0[kind] } }
         set {
             guard messages.withLock({ exchange(&$0[kind], with: newValue) }) != newValue else { return }
-            guard let newValue else { return log.info("alarm \(kind.rawValue) is cleared") }
+            guard let newValue else { return log.notice("alarm \(kind.rawValue) is cleared") }
             log.error("alarm \(kind.rawValue): \(newValue)")
         }
     }

@@ -32,9 +32,10 @@ public struct EnginesCommand: ParsableCommand {
     @Flag(help: "Measure through a temporary managed host per engine. It runs write, get and the YCSB workloads.")
     var cluster: Bool = false
     @Option(help: "Workloads (default: all but memory, portable, ycsb-c and ycsb-f).") var work: String?
-    @Option(help: "Value sizes in bytes, 16 to 65536, comma-separated (default: 256).") var valueSizes: String?
+    @Option(help: "Value sizes, 16B to 64KiB, comma-separated (default: 256B).") var valueSizes: String?
     @Option(help: "Keys per write batch, 1 to 65536, comma-separated (default: 1,32,256).") var batch: String?
-    @Option(help: "Seconds per round (default: 0.2, or 2 with --cluster).") var seconds: Double?
+    @Option(help: "Duration of a round (default: 200ms, or 2s with --cluster).", transform: Units.seconds)
+    var seconds: Double?
     @Option(help: "Rounds per measurement.") var rounds: Int = BenchPlan().rounds
     @Option(help: "Keys to load (default: 100000, at most 512 MiB). With --from, rows to sample (default: all).")
     var keys: Int?
@@ -46,7 +47,9 @@ public struct EnginesCommand: ParsableCommand {
     @Option(help: "YCSB clients, and readers in read-while-writing, 1 to 128 (default: 2, or 32 with --cluster).")
     var threads: Int?
     @Option(help: "Zipf exponent of those threads' keys, 0 (uniform) to 10.") var zipf: Double = BenchPlan().skew
-    @Option(help: "Total size of each engine's caches and write buffers in MiB, divided as on a node; at least 32.")
+    @Option(
+        help: "Total size of each engine's caches and write buffers, at least 32MiB (default: 256MiB).",
+        transform: Units.mebibytes)
     var cacheSize: Int = BenchPlan().cacheMebibytes
     @Option(help: ArgumentHelp("Override a setting of the engines that have it; repeatable.", valueName: "name=value"))
     var engineOption: [String] = []
@@ -62,8 +65,10 @@ public struct EnginesCommand: ParsableCommand {
     var format: BenchFormat = .table
     @Option(help: "Write a report with plots into this file.", transform: ArgumentText.path) var html: String?
     @Option(help: "Column families in the memory workload.") var families = 256
-    @Option(help: "MiB of keys and values that the memory workload fills.") var fillMib = 1024
-    @Option(help: "Seconds for which the memory workload overwrites.") var churnSeconds = 30.0
+    @Option(help: "Size of the keys and values of the memory workload (default: 1GiB).", transform: Units.mebibytes)
+    var fillMib: Int = 1024
+    @Option(help: "How long the memory workload overwrites (default: 30s).", transform: Units.seconds)
+    var churnSeconds: Double = 30.0
     @Option(help: .hidden) var worker: String?
 
     public init() {}
@@ -108,7 +113,7 @@ public struct EnginesCommand: ParsableCommand {
         plan.workloads =
             try work.map { try list("--work", $0, of: workloads) } ?? Workload.usual.filter(workloads.contains)
         plan.valueSizes = try list("--value-sizes", valueSizes ?? "256", "numbers from 16 to 65536") {
-            Int($0).flatMap { BenchPlan.Limits.valueBytes.contains($0) ? $0 : nil }
+            (try? Units.bytes($0)).flatMap { BenchPlan.Limits.valueBytes.contains($0) ? $0 : nil }
         }
         plan.batches = try list("--batch", batch ?? "1,32,256", "numbers from 1 to 65536") {
             Int($0).flatMap { BenchPlan.Limits.batch.contains($0) ? $0 : nil }

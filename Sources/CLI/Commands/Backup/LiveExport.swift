@@ -5,7 +5,6 @@ import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaInspect
 import FlotillaInspectCommands
-import FlotillaServer
 import FoundationEssentials
 internal import Keyspace
 import Synchronization
@@ -84,7 +83,7 @@ struct LiveOptions: ParsableArguments {
     var transferRate: TransferRate {
         get throws {
             guard let rate else { return TransferRate() }
-            guard let found = TransferRate(rate) else {
+            guard let bytes = try? Units.bytes(rate), let found = TransferRate("\(bytes)") else {
                 throw ValidationError(
                     "--rate takes bytes per second, as 10MiB or 512KiB, at least \(TransferRate.bytesPerSecondMin), not \(rate)."
                 )
@@ -131,49 +130,4 @@ func noteLive(_ error: any Error) -> any Error {
         return Exit.failed
     default: return error
     }
-}
-
-/// One group, from the node that was named.
-enum LiveSave {
-    static func run(
-        _ endpoint: String, security: ClientSecurity, out: String, gid: GroupID?, rate: TransferRate, asJSON: Bool
-    ) async throws {
-        do {
-            try UnfinishedOutput.checkIsFree(out)
-            let status = try await StatusClient(security: security).node(endpoint)
-            if let gid, gid != status.gid {
-                throw ClientError(
-                    .notFound,
-                    """
-                    the node at \(endpoint) belongs to \(title(status.gid)), not group \(gid); give a node of \
-                    that group
-                    """)
-            }
-            guard status.obstacle == nil, !status.clusterID.isEmpty else {
-                let why = status.obstacle?.sentence ?? "it is starting"
-                throw ClientError(.unavailable, "the node at \(endpoint) refused the export: \(why)")
-            }
-            let client = ExportClient(security: security, streams: rate.bytesPerSecond == nil)
-            let copy = try await client.open(
-                at: endpoint, gid: status.gid, clusterID: status.clusterID)
-            let save = try SaveLive(
-                .snapshot, out: out, clusterId: BytesText.hex(status.clusterID), rate: rate,
-                madeBy: "flotilla \(ServerVersion.current)")
-            do {
-                try await save.add(copy, from: client)
-                try await save.finish()
-            } catch {
-                save.discard()
-                throw error
-            }
-            try save.report(asJSON: asJSON)
-            if !copy.source.leads {
-                note("the node is a follower: the snapshot may lack the latest writes")
-            }
-        } catch {
-            throw noteLive(error)
-        }
-    }
-
-    private static func title(_ gid: GroupID) -> String { gid == .controller ? "the controller" : "group \(gid)" }
 }

@@ -10,46 +10,52 @@ import Keyspace
 struct SnapshotVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "snapshot",
-        abstract: "Save, inspect, convert and restore snapshots, backups and node directories.",
-        subcommands: SnapshotCommands.all + [Save.self, Convert.self, Checkpoint.self, RestoreVerb.self])
+        abstract: "Inspect backups, snapshots and stopped replicas offline.",
+        subcommands: SnapshotCommands.all + [Save.self],
+        groupedSubcommands: [
+            CommandGroup(name: "Hand-run node", subcommands: [Convert.self, Checkpoint.self, RestoreVerb.self])
+        ])
 
     struct Save: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "save",
             abstract: "Save one group's state as an engine-independent snapshot.",
             discussion: """
-                A leader's snapshot contains every write acknowledged before the command began; a follower's \
-                contains the writes it has applied. The Raft log, vote and staged shards are not included.
+                It reads the group's leader, and contains every write acknowledged before the command began. With \
+                --node, a follower's snapshot contains the writes it has applied. The Raft log, vote and staged \
+                shards are not included. For all groups, use `flotilla backup create`.
 
                 Example:
-                  flotilla snapshot save --endpoint localhost:50151 --out saved
+                  flotilla snapshot save --group 100 --out saved
                 """)
         @Option(help: "The stopped node's directory, or a copy of one.", transform: ArgumentText.path) var from: String?
-        @Option(help: "A running node of the group or of the controller, HOST:PORT.") var endpoint: String?
+        @Option(help: ClusterOptions.endpointsHelp) var endpoints: String?
+        @Option(name: [.long, .customLong("endpoint")], help: "Read the replica at this address, HOST:PORT.")
+        var node: String?
         @OptionGroup var live: LiveOptions
         @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.newDirectory)
         var out: String
-        @Option(help: "Only this group.") var group: GroupID?
+        @Option(help: "The group; 0 selects the controller (default: the only group).") var group: GroupID?
         @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format: table or json.")
         var format: OutputFormat = .table
 
         func validate() throws {
-            guard (from == nil) != (endpoint == nil) else {
-                throw ValidationError("Name a stopped node's directory with --from, or a running node with --endpoint.")
+            if [from, node, endpoints].count(where: { $0 != nil }) > 1 {
+                throw ValidationError("Give only one of --endpoints, --node and --from.")
             }
-            if from != nil, live.rate != nil { throw ValidationError("--rate goes with --endpoint.") }
-            if let endpoint { try requireAddress(endpoint, "--endpoint") }
+            if from != nil, live.rate != nil { throw ValidationError("--rate needs a running cluster; omit --from.") }
+            if let node { try requireAddress(node, "--node") }
         }
 
         func run() async throws {
-            if let endpoint {
-                let (out, gid, rate, asJSON) = (out, group, try live.transferRate, format == .json)
-                return try await interruptible {
-                    try await LiveSave.run(
-                        endpoint, security: live.credentials.security, out: out, gid: gid, rate: rate, asJSON: asJSON)
-                }
+            guard let from else {
+                let source: LiveSave.Source =
+                    try node.map { .node($0) } ?? .cluster(controllerAddresses(endpoints, "--endpoints"))
+                let save = LiveSave(
+                    security: live.credentials.security, out: out, gid: group, rate: try live.transferRate,
+                    asJSON: format == .json)
+                return try await interruptible { try await save.run(from: source) }
             }
-            guard let from else { return }
             try SaveStopped.run(
                 from: from, out: out, gid: group, asJSON: format == .json, madeBy: "flotilla \(ServerVersion.current)")
         }

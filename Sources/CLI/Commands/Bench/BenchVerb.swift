@@ -38,9 +38,11 @@ struct BenchVerb: AsyncParsableCommand {
         var etcd: String?
         @Option(help: "Selects the sequence of keys and operations.") var seed: UInt64 = 0
         @Option(help: "Concurrent clients, 1 to 1024. A list such as 1,16,64 gives one row each.") var clients = "16"
-        @Option(help: "Value size in bytes, 1 to 8388608.") var valueSize = 256
-        @Option(help: "Seconds for each row, greater than 0.") var seconds = 10.0
-        @Option(help: "Operations for each row, instead of seconds; at least 1.") var count: Int?
+        @Option(help: "Value size, 1B to 8MiB (default: 256B).", transform: Units.bytes)
+        var valueSize: Int = 256
+        @Option(help: "Duration of each row, greater than 0 (default: 10s).", transform: Units.seconds)
+        var seconds: Double = 10.0
+        @Option(help: "Operations for each row, instead of --seconds; at least 1.") var count: Int?
         @Option(help: "Number of distinct keys, at least 1.") var keySpace = 100_000
         @Option(help: "Zipf exponent of the key distribution, 0 (uniform) to 10 (default: 0.99 for YCSB, otherwise 0).")
         var zipf: Double?
@@ -51,8 +53,8 @@ struct BenchVerb: AsyncParsableCommand {
             name: [.customLong("connections"), .long], help: "Connections to each node, with a stream each, at least 1."
         )
         var streams = 1
-        @Option(help: "Watch so many of the keys, up to 100000, and report the time from put to event.") var watchers:
-            Int = 0
+        @Option(help: "Number of keys to watch, up to 100000. Reports the time from put to event.") var watchers: Int =
+            0
         @Option(help: "Let all --watchers watch this prefix instead. The keys start with bench:.") var watchPrefix:
             String?
         /// Set by `bench engines --cluster`, which has its own warm-up round.
@@ -171,8 +173,10 @@ struct BenchVerb: AsyncParsableCommand {
             discussion: "Requires two groups. Writes keys named \"move:N\" and does not delete them.")
         @OptionGroup var cluster: ClusterOptions
         @Option(help: "The shard to migrate.") var shard = 0
-        @Option(help: "MiB of data to load into the shard, 1 to 65536.") var size = 64
-        @Option(help: "Value size in bytes, 1 to 8388608 (default: random, 200 to 4096).") var valueSize: Int?
+        @Option(help: "Data to load into the shard, 1MiB to 64GiB (default: 64MiB).", transform: Units.mebibytes)
+        var size: Int = 64
+        @Option(help: "Value size, 1B to 8MiB (default: random, 200B to 4KiB).", transform: Units.bytes)
+        var valueSize: Int?
         @Flag(inversion: .prefixedNo, help: "Load the shard first. Not needed when repeating a run of the same size.")
         var fill =
             true
@@ -180,7 +184,9 @@ struct BenchVerb: AsyncParsableCommand {
         @Option(help: "Concurrent writers, 0 to 1024.") var writers = 16
         @Option(help: "Concurrent readers, 0 to 1024.") var readers = 16
         @Option(help: "Percentage of clients that use the migrating shard, 0 to 100.") var share = 25
-        @Option(help: "Seconds of baseline measurement before each migration, 0.1 to 86400.") var pause = 2.0
+        @Option(
+            help: "Duration of the baseline measurement before each migration (default: 2s).", transform: Units.seconds)
+        var pause: Double = 2.0
 
         func validate() throws {
             try require("--shard", shard, in: 0...Limits.shardCountMax - 1)

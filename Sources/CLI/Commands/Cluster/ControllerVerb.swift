@@ -10,12 +10,13 @@ internal import Keyspace
 
 struct ControllerVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "controller", abstract: "Run controller nodes; view and change the shard map.",
+        commandName: "controller", abstract: "View the shard map, and migrate shards.",
         subcommands: [
-            Serve.self, ControllerTransferLeaderCommand.self, Join.self, Leave.self, Move.self, Pin.self, Unpin.self,
-            Weight.self, Drain.self, GiveUp.self,
-            Rebalance.self, Moves.self, MovePriorityCommand.self, Query.self, History.self, Plan.self, Status.self,
-        ])
+            Query.self, History.self, Moves.self, Move.self, MovePriorityCommand.self, Pin.self, Unpin.self,
+            Rebalance.self, Weight.self, Drain.self, Plan.self, GiveUp.self, Status.self,
+            ControllerTransferLeaderCommand.self,
+        ],
+        groupedSubcommands: [CommandGroup(name: "Hand-run node", subcommands: [Serve.self, Join.self, Leave.self])])
 
     struct Serve: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
@@ -245,7 +246,7 @@ struct ControllerVerb: AsyncParsableCommand {
 
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "status", abstract: "Print the state of the controller's nodes.")
+            commandName: "status", abstract: "Print the state of the controller's replicas.")
         @OptionGroup var cluster: ClusterOptions
 
         func run() async throws {

@@ -13,19 +13,19 @@ import Logging
 struct DashboardVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "dashboard",
-        abstract: "Serve the web dashboard.",
+        abstract: "Serve the web dashboard by itself. Hosts have it built in.",
         discussion: """
             Shows nodes, shards, migrations and latencies. Read-only unless --allow-actions is set. Without \
             TLS anyone who can reach it can read all keys, so a non-loopback --listen requires --insecure. See \
             docs/operations/dashboard.md.
 
             Example:
-              flotilla dashboard --controllers localhost:50051 --port 8080
+              flotilla dashboard --endpoints localhost:50051 --port 8080
             """)
 
     @Option(
-        name: [.customLong("controllers"), .customLong("endpoints"), .customLong("config-addrs")],
-        help: "The controllers' addresses, HOST:PORT,… (default: FLOTILLA_ENDPOINTS, else localhost:50051 to 50053).")
+        name: [.customLong("endpoints"), .customLong("controllers"), .customLong("config-addrs")],
+        help: ClusterOptions.endpointsHelp)
     var controllers: String?
     @Option(help: "HTTP port, 0 to 65535; 0 picks a free port.") var port = 8080
     @Option(help: "The address to listen on.") var listen = "127.0.0.1"
@@ -47,7 +47,7 @@ struct DashboardVerb: AsyncParsableCommand {
         if !Address(host: listen, port: port).isIPAddress {
             throw ValidationError("--listen takes an IP address, not \"\(listen)\".")
         }
-        _ = try controllerAddresses(controllers, "--controllers")
+        _ = try controllerAddresses(controllers, "--endpoints")
         if !(Duration.milliseconds(100)...Duration.seconds(60)).contains(updateInterval.value) {
             throw ValidationError("--update-interval takes 100ms to 1m.")
         }
@@ -64,7 +64,7 @@ struct DashboardVerb: AsyncParsableCommand {
         let signals = StopSignals()
         var options = DashboardOptions(
             listen: address,
-            controllers: try controllerAddresses(controllers, "--controllers"),
+            controllers: try controllerAddresses(controllers, "--endpoints"),
             interval: updateInterval.value,
             allowActions: actions.allowActions, hosts: actions.allowHost)
         let level: Logger.Level = Logger.Level(rawValue: logLevel) ?? .info

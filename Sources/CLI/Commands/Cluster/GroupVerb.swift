@@ -9,10 +9,10 @@ internal import Keyspace
 
 struct GroupVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "group", abstract: "Run and manage shard groups.",
-        subcommands: [
-            Serve.self, Status.self, CheckCommand.self, MemberVerb.self, TransferLeaderCommand.self,
-            CompactCommand.self, RecoverCommand.self,
+        commandName: "group", abstract: "Inspect, check and compact the groups that hold the shards.",
+        subcommands: [Status.self, CheckCommand.self, CompactCommand.self, TransferLeaderCommand.self],
+        groupedSubcommands: [
+            CommandGroup(name: "Hand-run node", subcommands: [Serve.self, MemberVerb.self, RecoverCommand.self])
         ])
 
     struct Serve: AsyncParsableCommand {
@@ -24,21 +24,15 @@ struct GroupVerb: AsyncParsableCommand {
                     --controllers localhost:50051 --db data/g100-0 --engine lmdb
                 """)
         @OptionGroup var serve: ServeArguments
-        @Option(help: "The group's id, 1 to 18446744073709551615.") var gid: GroupID
+        @Option(help: "The group's ID, at least 1.") var gid: GroupID
         @Option(
             name: [.customLong("controllers"), .customLong("ctrlers")], help: "The controllers' addresses, HOST:PORT,…")
         var controllers = "localhost:50051,localhost:50052,localhost:50053"
-        @Option(
-            help:
-                """
-                Abort a migration after this many seconds without progress, unless the shard is frozen and its \
-                target is down; 0 (never) to 31536000.
-                """
-        )
-        var moveTimeout = ServeOptions.moveTimeoutDefault
-        @Option(help: "Seconds between background consistency checks; 0 (off) to 31536000.")
+        @Option(help: TuningHelp.moveTimeout, transform: Units.wholeSeconds)
+        var moveTimeout: Int = ServeOptions.moveTimeoutDefault
+        @Option(help: TuningHelp.checkInterval, transform: Units.wholeSeconds)
         var checkInterval: Int = ServeOptions.checkIntervalDefault
-        @Option(help: "MiB per second that a background consistency check reads; 1 to 1048576.")
+        @Option(help: TuningHelp.checkRate, transform: Units.mebibytes)
         var checkRate: Int = ServeOptions.checkRateDefault
         @OptionGroup var resp: RESPArguments
 
@@ -74,10 +68,10 @@ struct GroupVerb: AsyncParsableCommand {
 
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "status", abstract: "Print the state of every group's nodes and shards.")
+            commandName: "status", abstract: "Print the state of every group's replicas and shards.")
         @OptionGroup var cluster: ClusterOptions
         @Option(help: "Only this group.") var gid: GroupID?
-        @Option(help: "Ask this node (HOST:PORT) instead of finding nodes through the controller.") var node: String?
+        @Option(help: "Only the replica at this address, HOST:PORT.") var node: String?
         @Flag(help: "Scan every replica, and print its key counts and content hashes.") var exact = false
 
         func validate() throws {
@@ -132,15 +126,19 @@ struct GroupVerb: AsyncParsableCommand {
                     text += ReplicaContents(of: gid, among: members).text + "\n"
                     continue
                 }
-                text += tableText(
-                    ["SHARD", "STATE", "KEYS", "BYTES"],
-                    status.shards.map { shard -> [String] in
-                        let keys: String = (shard.keysEstimated ? "~" : "") + "\(shard.keys)"
-                        return ["\(shard.shard)", shard.state.rawValue, keys, "\(shard.bytes)"]
-                    })
-                text += "\n"
+                text += shardTable(status.shards) + "\n"
             }
             return text
+        }
+
+        private func shardTable(_ shards: [ShardStatus]) -> String {
+            let empty = shards.filter { $0.state == .serving && $0.keys == 0 && !$0.keysEstimated && !$0.isUnreadable }
+                .map(\.shard)
+            let rows = shards.filter { !empty.contains($0.shard) }.map { shard in
+                let keys = (shard.keysEstimated ? "~" : "") + "\(shard.keys)"
+                return ["\(shard.shard)", shard.state.rawValue, keys, "\(shard.bytes)"]
+            }
+            return (rows.isEmpty ? "" : tableText(["SHARD", "STATE", "KEYS", "BYTES"], rows)) + emptyShardsLine(empty)
         }
     }
 }

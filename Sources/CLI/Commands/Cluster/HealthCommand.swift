@@ -9,12 +9,12 @@ internal import Keyspace
 
 struct HealthCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
-        commandName: "health", abstract: "Check the whole cluster, and print each problem with its remedy.",
+        commandName: "health", abstract: "Check the cluster for a script, or ask if a host can be stopped.",
         discussion: """
-            The exit code is 0 if the cluster is healthy, 1 if it is degraded, and 69 if the controller is unavailable. \
+            It prints each problem with its remedy. The exit code is 0 if the cluster is healthy, 1 if it is degraded, and 69 if the controller is unavailable. \
             Warnings do not change it.
 
-            Example: flotilla health --can-stop db1:6001
+            Example: flotilla health --can-stop db1:5000
             """)
 
     private struct Report: Encodable {

@@ -15,7 +15,7 @@ import Logging
 struct LocalVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "local",
-        abstract: "Run a whole cluster on this machine until Ctrl-C.",
+        abstract: "Run a cluster of hand-run nodes on this machine until Ctrl-C.",
         discussion: """
             Starts each node as a process on loopback and joins the groups. Restarting with the same --data-dir \
             keeps the data, even on other ports. A node that exits is restarted after 3 s.
@@ -54,13 +54,16 @@ struct LocalVerb: AsyncParsableCommand {
     @Option(help: "Applied log entries to retain for lagging followers.") var retain: UInt64 =
         10_000
     @Option(help: "Also serve the dashboard on this port, 0 to 65535; 0 picks a free port.") var dashboardPort: Int?
-    @Option(help: "Memory limit per node for requests and responses, in MiB (default: see `group serve --help`).")
+    @Option(
+        help: "Memory limit per node for requests and responses (default: see `group serve --help`).",
+        transform: Units.mebibytes)
     var memoryBudget: Int?
     @OptionGroup var sizing: SizingOptions
-    @Option(help: "Transfer rate limit per node in MiB/s (default: unlimited).")
+    @Option(
+        help: "Limit per second for each node's transfers, such as 50MiB (default: none).", transform: Units.mebibytes)
     var moveRate: Int?
-    @Option(help: "Abort a migration after this many seconds without progress (see `group serve --help`).")
-    var moveTimeout = ServeOptions.moveTimeoutDefault
+    @Option(help: TuningHelp.moveTimeout, transform: Units.wholeSeconds)
+    var moveTimeout: Int = ServeOptions.moveTimeoutDefault
     @Flag(help: "Also serve Redis clients, on each group node's port plus 50 (see docs/guides/redis.md).") var resp =
         false
     @Flag(help: "With --resp: forward commands to the owning group, for clients without cluster support.")

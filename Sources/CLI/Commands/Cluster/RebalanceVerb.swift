@@ -30,7 +30,8 @@ extension ControllerVerb {
         @Option(help: "Maximum concurrent migrations in the cluster, 1 to 64.") var atOnce = 1
         @Option(help: "Tolerated deviation from a group's share of bytes or load, 1 to 100 percent.")
         var within = 20
-        @Option(help: "Seconds to sample the request rate, 1 to 3600.") var sample = 5
+        @Option(help: "How long to sample the request rate, 1s to 1h (default: 5s).", transform: Units.wholeSeconds)
+        var sample: Int = 5
         @Flag(help: "Print the plan without executing it.") var dryRun = false
 
         /// Fewer requests say nothing about the next ones.

@@ -35,27 +35,19 @@ struct ServeArguments: ParsableArguments {
             "Serve /metrics, /healthz and /readyz on this port, 0 to 65535; 0 picks a free port.")
     var httpPort: Int?
     @Option(
-        help:
-            """
-            Memory limit for requests and responses in MiB, 256 to 1048576 (default: an eighth of memory, at most \
-            4096).
-            """
-    )
+        help: "Memory limit for requests and responses, at least 256MiB (default: an eighth of memory, up to 4GiB).",
+        transform: Units.mebibytes)
     var memoryBudget: Int?
     @OptionGroup var sizing: SizingOptions
     @Option(help: "Nodes that share this machine's memory and cores, 1 to 1024. Defaults are sized for one share.")
     var nodesPerHost: Int = 1
     @Option(
-        help:
-            """
-            Combined rate limit for this node's shard and snapshot transfers in MiB/s, 1 to 1048576 (default: \
-            unlimited).
-            """
-    )
+        help: "Limit per second for the node's shard and snapshot transfers, such as 50MiB (default: none).",
+        transform: Units.mebibytes)
     var moveRate: Int?
-    @Option(help: "Milliseconds between a leader's heartbeats, 10 to 10000.")
+    @Option(help: TuningHelp.heartbeatInterval, transform: Units.milliseconds)
     var heartbeatInterval: Int = ServeOptions.heartbeatIntervalDefault
-    @Option(help: "Milliseconds without a leader before an election, from 5 heartbeats to 60000.")
+    @Option(help: TuningHelp.electionTimeout, transform: Units.milliseconds)
     var electionTimeout: Int = ServeOptions.electionTimeoutDefault
     @OptionGroup(title: "Security") var tls: ServerTLSOptions
     @Option(help: "allow and prefer also accept plaintext, and prefer connects to peers with TLS (default: require).")
@@ -110,11 +102,11 @@ struct ServeArguments: ParsableArguments {
             )
         }
         if let httpPort { try require("--http-port", httpPort, in: ArgumentLimits.port) }
-        if let memoryBudget { try require("--memory-budget", memoryBudget, in: ServeOptions.memoryBudgetRange) }
+        if let memoryBudget { try require("--memory-budget", memoryBudget, in: ServeOptions.memoryBudgetRange, "MiB") }
         if let memoryShare {
             try require("--memory-share", memoryShare, in: 1...ServeOptions.memoryBudgetRange.upperBound)
         }
-        if let moveRate { try require("--move-rate", moveRate, in: ServeOptions.moveRateRange) }
+        if let moveRate { try require("--move-rate", moveRate, in: ServeOptions.moveRateRange, "MiB") }
         try require("--nodes-per-host", nodesPerHost, in: 1...1_024)
         try sizing.check(for: engine, nodesPerHost: nodesPerHost)
     }

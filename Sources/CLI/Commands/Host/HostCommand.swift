@@ -10,7 +10,7 @@ import FlotillaServer
 
 struct HostCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
-        commandName: "host", abstract: "List, drain, remove and recover hosts, and control automatic placement.",
+        commandName: "host", abstract: "List, drain, remove and recover hosts.",
         subcommands: [
             List.self, Configure.self, Drain.self, Remove.self, Pause.self, Resume.self, HostRecoverCommand.self,
             ConvertReplica.self,
@@ -68,7 +68,10 @@ struct HostCommand: AsyncParsableCommand {
             discussion: "Example: flotilla host set --replicas 3 --wait")
 
         @Option(help: "Replicas of each group and of the controller, 1 to 7.") var replicas: Int?
-        @Option(help: "Seconds after which a dead host's replicas are rebuilt.") var replaceAfter: Int?
+        @Option(
+            help: "Rebuild a host's replicas when it has been down for this time, such as 10m.",
+            transform: Units.wholeSeconds)
+        var replaceAfter: Int?
         @Flag(help: "Confirm a lower replica count.") var force: Bool = false
         @Flag(help: "Wait until placement is complete.") var wait: Bool = false
         @OptionGroup var cluster: ClusterOptions

@@ -20,9 +20,7 @@ extension HostOverview {
     func write(as format: OutputFormat, problems: [HealthProblem]? = nil) throws {
         guard format != .json else { return try writeJSON(Report(overview: self, problems: problems)) }
         let rows = hosts.map { host in
-            let engines = Set(host.replicas.compactMap(\.engine)).sorted().joined(separator: ",")
-            let replicas = host.replicas.map(\.label).joined(separator: " ")
-            return [host.address, host.id, host.zone, host.status.rawValue, engines, replicas].map {
+            [host.address, host.id, host.zone, host.status.rawValue, host.replicas.engines, host.replicas.labels].map {
                 $0.isEmpty ? "-" : $0
             }
         }
@@ -34,6 +32,11 @@ extension HostOverview {
             + "\n" + lines.joined(separator: "\n") + "\n" + others
         try StandardOutput.write(TerminalText.escape(Array(text.utf8), keepsLines: true))
     }
+}
+
+extension [HostOverview.Replica] {
+    var engines: String { Set(compactMap(\.engine)).sorted().joined(separator: ",") }
+    var labels: String { map(\.label).joined(separator: " ") }
 }
 
 extension HostOverview.Replica {

@@ -20,7 +20,10 @@ struct InitCommand: AsyncParsableCommand {
 
     @OptionGroup var cluster: ClusterOptions
     @Option(help: "Replicas of each group, 1 to 7 (default: 3).") var replicas: Int?
-    @Option(help: "Seconds after which a dead host's replicas are rebuilt (default: 600).") var replaceAfter: Int?
+    @Option(
+        help: "Rebuild a host's replicas when it has been down for this time (default: 10m).",
+        transform: Units.wholeSeconds)
+    var replaceAfter: Int?
     @Option(help: "Number of shards, 1 to 1024 (default: 64).") var shards: Int?
     @Option(help: "The Redis mode of all hosts (default: standalone).") var respMode: HostRegistry.RedisMode?
     @Flag(help: "Make the user of your client certificate an admin, and enable authentication.")

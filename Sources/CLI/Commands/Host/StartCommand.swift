@@ -146,7 +146,7 @@ struct StartCommand: AsyncParsableCommand {
         let agent = try HostAgent(options, log: log)
         try await agent.start()
         try await HostHTTP(options: options.gateway, actions: dashboard, agent: agent).serve(log: log)
-        log.info(
+        log.notice(
             "flotilla \(serverBuild) started: gRPC on \(address), Redis on port \(ports.redis), HTTP on port \(ports.http)",
             metadata: ["data": "\(dataDir)", "pid": "\(getpid())"])
         let running = Task { try await agent.run() }
@@ -155,10 +155,10 @@ struct StartCommand: AsyncParsableCommand {
             running.cancel()
         }
         let result = await running.result
-        log.info("shutting down")
+        log.notice("shutting down")
         await agent.stop()
         try result.get()
-        log.info("shutdown complete")
+        log.notice("shutdown complete")
         ProcessEnd.now(0)
     }
 }

@@ -49,6 +49,6 @@ struct ServerTLSOptions: ParsableArguments {
 extension SecurityLog {
     convenience init(level: Logger.Level) {
         let logger: Logger = ServerLog.logger(level)
-        self.init(info: { logger.info("\($0)") }, warning: { logger.warning("\($0)") })
+        self.init(info: { logger.notice("\($0)") }, warning: { logger.warning("\($0)") })
     }
 }

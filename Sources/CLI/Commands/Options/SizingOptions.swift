@@ -6,7 +6,8 @@ import Logging
 
 struct SizingOptions: ParsableArguments {
     @Option(
-        help: "Total size of a node's caches and write buffers in MiB, at least 32 (default: a quarter of its memory).")
+        help: "Total size of a node's caches and write buffers, at least 32MiB (default: a quarter of its memory).",
+        transform: Units.mebibytes)
     var cacheSize: Int?
     @Option(
         help: ArgumentHelp(

@@ -9,7 +9,7 @@ struct UpgradeCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "upgrade", abstract: "Inspect and finalize a rolling upgrade.",
         discussion: """
-            Restart each node with the new build, one at a time. Then:
+            Restart each host with the new build, one at a time. Then:
               flotilla upgrade status
               flotilla upgrade finalize
             """,
@@ -17,7 +17,7 @@ struct UpgradeCommand: AsyncParsableCommand {
 
     struct Status: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
-            commandName: "status", abstract: "Print the cluster version and each node's build.")
+            commandName: "status", abstract: "Print the cluster version and each replica's build.")
 
         @OptionGroup var cluster: ClusterOptions
 
@@ -35,7 +35,7 @@ struct UpgradeCommand: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "finalize", abstract: "Activate the newest cluster version. This cannot be undone.",
             discussion: """
-                Every node must be reachable and upgraded. Afterwards older builds cannot open the node directories, \
+                Every host must be reachable and upgraded. Afterwards older builds cannot open the data directories, \
                 join the cluster or read new backups. If the command is interrupted, run it again.
                 """)
 

@@ -10,6 +10,7 @@ import { address, onRoute, pageNames, route } from "./route.js";
 import { Session } from "./session.js";
 import { tickTimes, useClock } from "./times.js";
 import { Events, EventList } from "./events.js";
+import { HostFeed } from "./hostfeed.js";
 import { Hosts } from "./hosts.js";
 import { Keys } from "./keys.js";
 import { Moves } from "./moves.js";
@@ -21,7 +22,7 @@ const makers = { overview: Overview, hosts: Hosts, topology: Topology, shards: S
 
 const feed = new Feed();
 const session = new Session(() => feed.stop());
-const context = { feed, samples: new Samples(), events: new EventList(), redraw };
+const context = { feed, samples: new Samples(), events: new EventList(), hosts: new HostFeed(redraw), redraw };
 const panel = document.getElementById("panel");
 const tabs = pageNames.map((name) => document.getElementById(`tab-${name}`));
 const remembered = {};

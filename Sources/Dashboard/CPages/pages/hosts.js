@@ -1,6 +1,5 @@
-// Managed hosts, their replicas, and the progress of placement. It reloads /api/hosts with each update.
+// Managed hosts, their replicas, and the progress of placement.
 
-import { get } from "./api.js";
 import { attr, el, keyed, show, text } from "./dom.js";
 import { duration, plural, rate } from "./format.js";
 import { commandColumns } from "./group.js";
@@ -13,10 +12,8 @@ function column(id, label, value, more = {}) {
 }
 
 export class Hosts {
-  #sequence = null;
-  #loading = false;
-
-  constructor() {
+  constructor({ hosts }) {
+    this.feed = hosts;
     this.error = el("p", { class: "banner warning", hidden: true });
     this.summary = el("p", { class: "muted", text: "Loading…" });
     this.activities = el("ul", { class: "remarks" });
@@ -49,20 +46,13 @@ export class Hosts {
     this.element = el("div", {}, el("h2", { text: "Hosts" }), this.error, this.summary, this.details);
   }
 
-  async update({ status, topology }) {
+  update({ status, topology }) {
     this.#drawRedis(Object.entries(topology.redisByHost ?? {}));
-    if (this.#loading || this.#sequence === status.sequence) return;
-    this.#loading = true;
-    this.#sequence = status.sequence;
-    try {
-      this.#draw(await get("/api/hosts"));
-      show(this.error, false);
-    } catch (error) {
-      text(this.error, `The hosts could not be updated: ${error.message}`);
-      show(this.error, true);
-    } finally {
-      this.#loading = false;
-    }
+    this.feed.follow(status.sequence);
+    const { report, error } = this.feed;
+    if (report) this.#draw(report);
+    text(this.error, `The hosts could not be updated: ${error}`);
+    show(this.error, error !== null);
   }
 
   #drawRedis(hosts) {

@@ -1,7 +1,7 @@
 // Metrics Overview: problems first, then figures, then how they went.
 
 import { attr, el, keyed, show, text } from "./dom.js";
-import { about, bytes, count, exact, ms, plural, rate } from "./format.js";
+import { about, bytes, count, duration, exact, ms, plural, rate, unknown } from "./format.js";
 import { Chart } from "./chart.js";
 import { severityMarks, style } from "./problems.js";
 import { asText, bytesOf } from "./bytestext.js";
@@ -11,6 +11,21 @@ import { Table } from "./table.js";
 const operations = ["get", "scan", "put", "append", "delete", "compareAndSet", "transact"];
 const ranges = [[300, "5 min"], [900, "15 min"], [3600, "1 hour"]];
 const shownProblems = 12;
+
+function hostsTile({ report, error }) {
+  const { hosts } = report.overview;
+  const lost = hosts.filter((host) => host.status === "down" || host.status === "dead").length;
+  const warning = error ? "▲ state unknown" : lost > 0 ? `▲ ${lost} down` : null;
+  return { name: "Hosts", value: count(hosts.length), more: warning ?? "none down", mark: warning ? "warning-text" : "", link: address("hosts") };
+}
+
+function backupTile({ report: { backup }, error }) {
+  const tile = { name: "Last backup", value: unknown, link: address("hosts") };
+  if (error) return { ...tile, more: "▲ state unknown", mark: "warning-text" };
+  if (!backup) return { ...tile, more: "no schedule" };
+  const value = backup.ageSeconds === undefined ? "none yet" : `${duration(backup.ageSeconds * 1000)} ago`;
+  return { ...tile, value, more: backup.problem ? "▲ see the problems" : "", mark: backup.problem ? "warning-text" : "" };
+}
 
 export class Overview {
   constructor(context) {
@@ -22,9 +37,9 @@ export class Overview {
       new Chart({ title: "Latency, p99", series: each("p99Ms"), format: ms }),
       new Chart({ title: "Fsync time", series: [{ name: "fsync.p50Ms", label: "p50" }, { name: "fsync.p99Ms", label: "p99" }], format: ms }),
       new Chart({ title: "Replication lag, entries", series: [{ name: "lagEntries", label: "largest" }], format: count }),
-      new Chart({ title: "Storage used", series: [{ name: "storage", label: "all nodes" }], format: bytes, base: 1024 }),
+      new Chart({ title: "Storage used", series: [{ name: "storage", label: "all replicas" }], format: bytes, base: 1024 }),
       new Chart({ title: "Keys", series: [{ name: "keys", label: "all shards" }], format: count }),
-      new Chart({ title: "Healthy nodes", series: [{ name: "healthyNodes", label: "nodes" }], format: count }),
+      new Chart({ title: "Healthy replicas", series: [{ name: "healthyNodes", label: "replicas" }], format: count }),
     ];
     this.allWell = el("p", { class: "well" }, el("span", { class: "mark ok", "aria-hidden": "true", text: severityMarks.ok }),
       " The cluster is healthy.");
@@ -109,26 +124,35 @@ export class Overview {
     text(this.moreProblems, `and ${plural(found.length - shown.length, "more problem")}`);
   }
 
-  #drawTiles({ metrics, topology, moves }) {
+  // The same facts as in `flotilla status`.
+  #drawTiles({ metrics, topology, moves, status }) {
+    const { hosts: feed } = this.context;
+    feed.follow(status.sequence);
     const used = metrics.storageCapacity > 0 ? (metrics.storageCapacity - metrics.storageFree) / metrics.storageCapacity : null;
     const ill = metrics.totalNodes - metrics.healthyNodes;
-    const disputed = [topology.configCluster, ...topology.shardGroups].flatMap((group) => group.nodes).filter((node) => node.disagreement).length;
+    const replicas = [topology.configCluster, ...topology.shardGroups].flatMap((group) => group.nodes);
+    const disputed = replicas.filter((node) => node.disagreement).length;
     const link = address("topology", ill > 0 ? { health: "ill" } : {});
     const health = disputed > 0
       ? { name: "Inconsistent", value: count(disputed), more: "✕ replicas disagree", mark: "error-text", link }
-      : { name: "Healthy", value: count(metrics.healthyNodes), more: ill > 0 ? `▲ ${ill} not healthy` : "all of them",
+      : { name: "Replicas", value: count(metrics.totalNodes), more: ill > 0 ? `▲ ${ill} not healthy` : "all healthy",
         mark: ill > 0 ? "warning-text" : "", link };
+    const builds = [...new Set(replicas.map((node) => node.build ?? node.version).filter(Boolean))].sort();
+    const pending = replicas.some((node) => node.finalizationPending);
+    const managed = feed.report?.managed;
     const tiles = [
-      { name: "Nodes", value: count(metrics.totalNodes), more: plural(metrics.groups ?? topology.shardGroups.length, "group"), link: address("topology") },
+      managed && hostsTile(feed),
       health,
-      { name: "Storage used", value: bytes(metrics.totalStorage), exact: exact(metrics.totalStorage, " bytes") },
-      { name: "Capacity", value: bytes(metrics.storageCapacity), exact: exact(metrics.storageCapacity, " bytes"),
+      { name: "Keys", value: about(metrics) + count(metrics.totalKeys), exact: about(metrics) + exact(metrics.totalKeys),
+        more: `${plural(metrics.totalShards, "shard")}, ${plural(metrics.groups ?? topology.shardGroups.length, "group")}`, link: address("shards") },
+      { name: "Storage used", value: bytes(metrics.totalStorage), exact: exact(metrics.totalStorage, " bytes"),
         more: used === null ? "" : `${bytes(metrics.storageFree)} free, ${(used * 100).toFixed(0)} % full` },
-      { name: "Keys", value: about(metrics) + count(metrics.totalKeys), exact: about(metrics) + exact(metrics.totalKeys) },
-      { name: "Shards", value: count(metrics.totalShards), more: moves.live.length > 0 ? `${moves.live.length} moving` : "none moving", link: address("shards") },
-      { name: "Average load", value: exact(Math.round(metrics.averageLoad * 10) / 10), exact: exact(metrics.averageLoad), more: "shards per group" },
       { name: "Operations", value: rate(metrics.operationsPerSecond), exact: exact(metrics.operationsPerSecond, " per second") },
-    ];
+      { name: "Migrations", value: count(moves.live.length), link: address("moves") },
+      managed && backupTile(feed),
+      { name: "Version", value: builds.length > 1 ? "mixed" : builds[0]?.split(/[ +]/)[0] ?? unknown, exact: builds.join(", "),
+        more: pending ? "▲ upgrade not finalized" : "", mark: pending ? "warning-text" : "" },
+    ].filter(Boolean);
     keyed(this.tiles, tiles, (tile) => tile.name, (tile) => el("div", { class: "tile" }, el("dt", {},
       tile.link ? el("a", { text: tile.name }) : tile.name), el("dd"), el("dd", { class: "more" })),
     (node, tile) => {

@@ -74,7 +74,7 @@ actor BackupRunner {
         do {
             let job = try job(.create(clientArguments: arguments), for: run, in: claimed)
             let receipt = try await execute(job, returning: BackupReceipt.self) { try await self.renewClaim(of: run) }
-            log.info("verified the backup \(job.location)")
+            log.notice("verified the backup \(job.location)")
             if let reason = receipt.inconsistency { log.warning("the backup is not a consistent cut: \(reason)") }
             let milliseconds = UInt32(clamping: Int(start.duration(to: .now) / .milliseconds(1)))
             await report(
@@ -184,7 +184,9 @@ actor BackupRunner {
         await cleanUp(run, "delete an obsolete backup") {
             let job = try job(.delete, for: run, in: registry)
             let existed = try await execute(job, returning: Bool.self)
-            if existed { log.info("deleted the \(run.bytes == nil ? "incomplete" : "expired") backup \(job.location)") }
+            if existed {
+                log.notice("deleted the \(run.bytes == nil ? "incomplete" : "expired") backup \(job.location)")
+            }
             await report(.deleted(number: run.number, host: host, existed: existed))
         }
     }
