@@ -39,7 +39,7 @@ struct DashboardVerb: AsyncParsableCommand {
     @OptionGroup var file: ConfigOptions
 
     func validate() throws {
-        if Logger.Level(rawValue: logLevel) == nil {
+        if Logger.Level(rawValue: logLevel.lowercased()) == nil {
             throw ValidationError(
                 "There is no log level \"\(logLevel)\"; use trace, debug, info, notice, warning, error or critical.")
         }
@@ -67,7 +67,7 @@ struct DashboardVerb: AsyncParsableCommand {
             controllers: try controllerAddresses(controllers, "--controllers"),
             interval: updateInterval.value,
             allowActions: actions.allowActions, hosts: actions.allowHost)
-        let level: Logger.Level = Logger.Level(rawValue: logLevel) ?? .info
+        let level: Logger.Level = Logger.Level(rawValue: logLevel.lowercased()) ?? .info
         options.tls = try tls.load(log: SecurityLog(level: level))
         options.allowsAnonymous = options.tls == nil || doors.insecure || address.isLoopback
         if file.checkConfig { return try StandardOutput.writeLine("the configuration is valid") }

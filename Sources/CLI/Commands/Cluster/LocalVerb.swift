@@ -35,8 +35,8 @@ struct LocalVerb: AsyncParsableCommand {
         init(_ name: String) { rawValue = name }
 
         init?(argument: String) {
-            guard Self.allValueStrings.contains(argument) else { return nil }
-            rawValue = argument
+            rawValue = argument.lowercased()
+            guard Self.allValueStrings.contains(rawValue) else { return nil }
         }
     }
 

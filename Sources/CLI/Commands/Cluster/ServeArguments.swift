@@ -11,7 +11,7 @@ import Logging
 
 extension EngineName: ExpressibleByArgument {
     public init?(argument: String) {
-        guard let name = EngineName(rawValue: argument), name.descriptor != nil else { return nil }
+        guard let name = EngineName(rawValue: argument.lowercased()), name.descriptor != nil else { return nil }
         self = name
     }
 
@@ -80,7 +80,7 @@ struct ServeArguments: ParsableArguments {
 
     var addresses: [String] { commaList(cluster) }
 
-    var logger: Logger { ServerLog.logger(Logger.Level(rawValue: logLevel) ?? .info) }
+    var logger: Logger { ServerLog.logger(Logger.Level(rawValue: logLevel.lowercased()) ?? .info) }
 
     struct Running: Sendable {
         /// Returns once `failure` says something, or the task is cancelled.
@@ -90,7 +90,7 @@ struct ServeArguments: ParsableArguments {
     }
 
     func validate() throws {
-        if Logger.Level(rawValue: logLevel) == nil {
+        if Logger.Level(rawValue: logLevel.lowercased()) == nil {
             throw ValidationError(
                 "There is no log level \"\(logLevel)\"; use trace, debug, info, notice, warning, error or critical.")
         }
