@@ -24,6 +24,12 @@ import Testing
         "\u{feff}Users;;\r\n;;\r\nKEY;Value;TTL\r\na;\"1,\"\"😀\";5\r\n;;\r\n\r\nb;C:\\x64;",
         "ttl\tvalue\tkey\t\r5\t1,\"😀\ta\t\r\tC:\\x64\tb\t\r",
         #"{"key":"a","value":"1,\"😀","ttl":5}"# + "\r\n\n" + #"{"keyBase64":"Yg==","Value":"C:\\x64","ttl":null}"#,
+        "key, value, ttl\na, \"1,\"\"😀\", 5\nb,C:\\x64, \n",
+        "\"key\"; \"value\"; \"ttl\"\r\n\"a\"; \"1,\"\"😀\"; 5\r\nb; C:\\x64;\r\n",
+        "[Users]\nkey,value,ttl,encoding\n61,312c22f09f9880,5,HEX\nb,C:\\x64,,\n",
+        #"[{"key":"a","value":"1,\"😀","ttl":5},{"key":"b","value":"C:\\x64"}]"#,
+        "\u{feff}\r\n[\r\n  {\r\n\t" + #""key": "a", "value": "1,\"😀","# + "\r\n\"ttl\": 5\r\n  } ,\r\n"
+            + #"{"key":"b","value":"C:\\x64","ttl":null}"# + "\r\n]\r\n",
     ])
     func savedFormsGiveTheSameRecords(text: String) {
         let bigEndian = text.utf16.map { [UInt8($0 >> 8), UInt8($0 & 255)] }
@@ -39,7 +45,16 @@ import Testing
         ("key,value,ttl\ny,hel", "2: the last row"), ("a,1\nb,2\n", "1: expected"), ("key,value\na,1,2\n", "2: cell 3"),
         ("key,value\n\na\n", "3: the value is missing"),
         ("key,value\na,\"1\nb,2\n", "2: a quote"), ("key,value,expires\n", "1: unknown field"),
-        ("key, value\na, 1", "2: a cell begins"),
+        ("key,value\na, 1", "2: a cell begins"), ("key, value\na,  1", "2: a cell begins"),
+        ("key,value, ttl\na, 1,5", "2: a cell begins"),
+        (#"{"key":"a","value":"1","value":"2"}"#, #"1: the member "value" appears twice; remove"#),
+        (#"{"key":"a","value":null,"v\u0061lue" :"2"}"#, #"1: the member "value""#),
+        (#"{"key":"a","Key":"b","value":"2"}"#, #"1: the member "key""#),
+        ("[\r\n{\"key\":\"a\",\"value\":\"\"},\r\n{\"key\":\"a\",\r\n\"key\":\"b\"}]", #"3: the member "key""#),
+        (#"[{"key":"a","value":"1"}"#, "1: the JSON array is not closed"),
+        (#"[{"key":"a","value":"}]"#, "1: the JSON array is not closed"),
+        (#"[{"key":"a","value":"1"},]"#, "1: a comma"), (#"[{"key":"a","value":"1"},2]"#, "1: an element"),
+        (#"[{"key":"a","value":"1"}{}]"#, "1: invalid JSON"), ("[]\n[]", "2: text follows"),
         ("key,value,endMs\na,1,1.79E+12", "2: endMs is"), ("key,value\n,1", "2: the key is empty"),
         ("key,value,shard\n61,62,0", "2: all keys"),
         (#"{"key":"a","value":1}"#, "1: value has"), (#"{"key":"a","#, "1: invalid JSON"),
@@ -99,6 +114,24 @@ import Testing
         let (scanned, decoded) = (read(Array("{\(members)}".utf8)), read(Array("{\"none\":null,\(members)}".utf8)))
         #expect(scanned.records == decoded.records)
         #expect(scanned.error == decoded.error)
+    }
+
+    @Test func arrayMayBeEmptyAndItsStringsMayLookLikeJSON() {
+        #expect(read(Array(" [ ]\n".utf8)) == ([], ""))
+        let text = #"[{"key":"}  \\","value":"\"key\":{\"key\":","ttl":null}]"#
+        let records = read(Array(text.utf8)).records
+        #expect(records.map { String(decoding: $0.key + $0.value, as: UTF8.self) } == [#"}  \"key":{"key":"#])
+    }
+
+    @Test func arrayIsReadOneObjectAtATime() throws {
+        var chunks = 0
+        var reader = RecordReader(
+            TextLines {
+                chunks += 1
+                return Array(((chunks == 1 ? "[" : ",") + #"{"key":"a","value":"b"}"#).utf8)
+            })
+        for _ in 0..<1_000 { #expect(try reader.next() != nil) }
+        #expect(chunks == 1_000)
     }
 
     @Test func spoolReturnsItsRecordsInOrder() throws {

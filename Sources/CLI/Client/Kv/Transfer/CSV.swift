@@ -3,6 +3,8 @@ enum CSV {
     struct Cell {
         var bytes: [UInt8] = []
         var isQuoted: Bool = false
+        /// A space after the delimiter was skipped.
+        var followsSpace: Bool = false
 
         var hasUnquotedPadding: Bool {
             let noBreakSpace: [UInt8] = [0xC2, 0xA0]
@@ -14,14 +16,18 @@ enum CSV {
 
     private static let quote: UInt8 = 0x22
 
-    /// - Parameter continuation: returns the last line's terminator and the next line, inside a quoted cell.
-    static func cells(of line: [UInt8], delimiter: UInt8, continuation: () throws(ImportError) -> [UInt8]?)
-        throws(ImportError) -> [Cell]
-    {
+    /// - Parameters:
+    ///   - skipsSpace: one space after a delimiter belongs to the delimiter.
+    ///   - continuation: returns the last line's terminator and the next line, inside a quoted cell.
+    static func cells(
+        of line: [UInt8], delimiter: UInt8, skipsSpace: Bool, continuation: () throws(ImportError) -> [UInt8]?
+    ) throws(ImportError) -> [Cell] {
         var (rest, cells): (ArraySlice<UInt8>, [Cell]) = (line[...], [])
         var total: Int = line.count
         repeat {
-            var cell: Cell = Cell(isQuoted: rest.first == quote)
+            let followsSpace = skipsSpace && !cells.isEmpty && rest.first == 0x20
+            if followsSpace { rest.removeFirst() }
+            var cell = Cell(isQuoted: rest.first == quote, followsSpace: followsSpace)
             if cell.isQuoted { rest.removeFirst() }
             let terminator: UInt8 = cell.isQuoted ? quote : delimiter
             while true {

@@ -5,7 +5,7 @@ internal import FlotillaInspectCommands
 internal import FoundationEssentials
 internal import Keyspace
 
-/// Reads the records of a JSON Lines or CSV file. The content decides the format.
+/// Reads the records of a JSON Lines file, a JSON array or a CSV file. The content decides the format.
 package struct RecordReader {
     private struct Header {
         let delimiter: UInt8
@@ -13,6 +13,8 @@ package struct RecordReader {
         let fields: [TransferRecord.Field?]
         let cells: [CSV.Cell]
         let isOldDump: Bool
+        /// A space follows every delimiter, as in `key, value`. The rows may then have one too.
+        let isSpaced: Bool
     }
 
     private static let titleLinesMax: Int = 10
@@ -22,6 +24,7 @@ package struct RecordReader {
     private var lines: TextLines
     private var header: Header?
     private var json: JSONDecoder?
+    private var array: JSONArraySplitter?
     private let isHex: Bool?
     /// The line on which the last record or error began.
     package private(set) var line: Int = 0
@@ -58,6 +61,15 @@ package struct RecordReader {
     }
 
     private mutating func readRecord() throws(ImportError) -> TransferRecord? {
+        if line == 0 {
+            line = 1
+            if JSONArraySplitter.recognizes(try lines.begin()) { array = JSONArraySplitter() }
+        }
+        if array != nil {
+            defer { line = array?.line ?? line }
+            guard let object = try array?.next(from: &lines) else { return nil }
+            return try record(inJSON: object)
+        }
         while true {
             line = lines.number + 1
             guard let text = try lines.next() else { break }
@@ -74,7 +86,9 @@ package struct RecordReader {
         }
         if header == nil, let first = titleLines.first {
             line = first
-            throw ImportError("expected one JSON object per line, or a CSV header with the columns key and value")
+            throw ImportError(
+                "expected one JSON object per line, a JSON array of objects, or a CSV header with the columns key and value"
+            )
         }
         if looksLikeHex == true {
             line = 2
@@ -87,17 +101,20 @@ package struct RecordReader {
         let decoder: JSONDecoder = json ?? JSONDecoder()
         json = decoder
         do {
-            let line =
-                try JSONLineScanner.fields(of: text) ?? decoder.decode(TransferRecord.JSONFields.self, from: Data(text))
-            return try TransferRecord(line.fields, items: line.items)
+            let scanned = JSONLineScanner.fields(of: text)
+            if scanned == nil { try requireDistinctMembers(inJSON: text) }
+            let object = try scanned ?? decoder.decode(TransferRecord.JSONFields.self, from: Data(text))
+            return try TransferRecord(object.fields, items: object.items)
         } catch {
-            throw error as? ImportError ?? ImportError("invalid JSON; write one complete object per line")
+            let remedy = array == nil ? "write one complete object per line" : "check this object's quotes and commas"
+            throw error as? ImportError ?? ImportError("invalid JSON; \(remedy)")
         }
     }
 
     private static func header(in text: [UInt8]) throws(ImportError) -> Header? {
         for delimiter in ",;\t|".utf8 {
-            guard let cells = try? CSV.cells(of: text, delimiter: delimiter, continuation: { nil }) else { continue }
+            guard let cells = try? CSV.cells(of: text, delimiter: delimiter, skipsSpace: true, continuation: { nil })
+            else { continue }
             let names: [String] = cells.map { String(decoding: $0.bytes, as: UTF8.self).withoutBlanks.lowercased() }
             guard ["key", "value"].allSatisfy({ names.contains($0) || names.contains($0 + "base64") }) else { continue }
             var fields: [TransferRecord.Field?] = []
@@ -107,14 +124,16 @@ package struct RecordReader {
                 fields.append(field)
             }
             let isOldDump = oldDumpHeaders.contains { text.elementsEqual($0.utf8) }
-            return Header(delimiter: delimiter, fields: fields, cells: cells, isOldDump: isOldDump)
+            let isSpaced = cells.dropFirst().allSatisfy { $0.followsSpace || $0.bytes.isEmpty }
+            return Header(delimiter: delimiter, fields: fields, cells: cells, isOldDump: isOldDump, isSpaced: isSpaced)
         }
         return nil
     }
 
     /// Returns `nil` for an empty row.
     private mutating func record(in text: [UInt8], _ header: Header) throws(ImportError) -> TransferRecord? {
-        let cells: [CSV.Cell] = try CSV.cells(of: text, delimiter: header.delimiter) { () throws(ImportError) in
+        let cells = try CSV.cells(of: text, delimiter: header.delimiter, skipsSpace: header.isSpaced) {
+            () throws(ImportError) in
             let ending: [UInt8] = lines.ending
             return try lines.next().map { ending + $0 }
         }
@@ -152,8 +171,9 @@ package struct RecordReader {
     private static func decode(_ fields: [TransferRecord.Field: [UInt8]], as encoding: [UInt8]) throws(ImportError)
         -> [TransferRecord.Field: [UInt8]]
     {
-        if encoding.elementsEqual(CellEncoding.ascii.label.utf8) { return fields.mapValues(CellEncoding.unescape) }
-        guard encoding.elementsEqual(CellEncoding.hex.label.utf8) else {
+        let label = String(decoding: encoding, as: UTF8.self).lowercased()
+        if label == CellEncoding.ascii.label { return fields.mapValues(CellEncoding.unescape) }
+        guard label == CellEncoding.hex.label else {
             throw ImportError("the encoding must be \"escaped\", \"hex\" or empty")
         }
         var decoded = fields

@@ -11,6 +11,7 @@ package struct ImportError: Error, Equatable {
 package struct TextLines {
     /// JSON can take six bytes for each byte of a value.
     static let bytesMax: Int = 6 * (Limits.valueBytesMax + Limits.keyBytesMax) + 1_024
+    private static let previewBytes: Int = 1_024
 
     private enum Encoding { case unknown, utf8, utf16(isBigEndian: Bool) }
 
@@ -41,12 +42,26 @@ package struct TextLines {
         }
         if ending == [13], try fill(), buffer.first == 10 { ending.append(buffer.removeFirst()) }
         guard !line.isEmpty || !ending.isEmpty else { return nil }
-        guard !line.contains(0), String(validating: line, as: UTF8.self) != nil else {
-            throw ImportError("the text is neither UTF-8 nor UTF-16; save the file as UTF-8")
-        }
-        if number == 1, line.starts(with: [0xEF, 0xBB, 0xBF]) { line.removeFirst(3) }
+        try Self.validate(line)
         return line
     }
+
+    static func validate(_ text: [UInt8]) throws(ImportError) {
+        guard !text.contains(0), String(validating: text, as: UTF8.self) != nil else {
+            throw ImportError("the text is neither UTF-8 nor UTF-16; save the file as UTF-8")
+        }
+    }
+
+    /// Drops a byte order mark, and returns the beginning of the text without consuming it. Call it first.
+    mutating func begin() throws(ImportError) -> ArraySlice<UInt8> {
+        var start: ArraySlice<UInt8> = []
+        while start.count < Self.previewBytes, case let chunk = try nextChunk(), !chunk.isEmpty { start += chunk }
+        buffer = start.dropFirst(start.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0)
+        return buffer
+    }
+
+    /// The next bytes, regardless of lines. Empty at the end.
+    mutating func nextChunk() throws(ImportError) -> ArraySlice<UInt8> { try fill() ? exchange(&buffer, with: []) : [] }
 
     /// Returns false at the end of the input.
     private mutating func fill() throws(ImportError) -> Bool {

@@ -86,7 +86,7 @@ package struct TransferRecord: Sendable, Equatable {
 }
 
 extension TransferRecord {
-    /// The members of one line of JSON.
+    /// The members of one JSON object.
     struct JSONFields: Decodable {
         var fields: [Field: [UInt8]] = [:]
         var items: [CollectionPage.Item]?
@@ -116,7 +116,7 @@ extension TransferRecord {
                         "\(field) has the wrong type; keys and values are strings, and times are whole numbers")
                 }
                 guard fields.updateValue(Array(text.utf8), forKey: field) == nil else {
-                    throw ImportError("\(field) appears twice")
+                    throw ImportError(repeatedMember: "\(field)")
                 }
             }
         }
