@@ -443,6 +443,28 @@ def keys_are_paged(browser):
 
 
 @check
+def keys_of_a_redis_database_are_shown_without_their_tag(browser):
+    with Fixture(interval_ms=500) as fixture:
+        fixture.cluster.keys.update({b"{db0}city": b"Lisbon", b"{db1}city": b"Porto", b"{db1}name": b"Ann"})
+        open_page(browser, fixture.url, "keys")
+        fill_in(browser, "#key", "city")
+        browser.press("Enter")
+        has(browser, "#found", "choose a Redis database")
+        set_value(browser, "#database", "0")
+        activate(browser, "form:has(#key) button")
+        has(browser, "pre.value", "Lisbon")
+        set_value(browser, "#database", "1")
+        expect(text(browser, "#found") == "" and "db=1" in browser.evaluate("location.hash"), "the old result stays")
+        fill_in(browser, "#pattern", "c*")
+        browser.press("Enter")
+        has(browser, "#scanned", "1 key")
+        expect(text(browser, ".pairs tbody th span") == "city", "the key has its tag")
+        browser.click(".pairs th button")
+        has(browser, "pre.value", "Porto")
+        clean(browser)
+
+
+@check
 def stale_data_is_said_and_recovers(browser):
     with Fixture(interval_ms=500) as fixture:
         cluster = fixture.cluster

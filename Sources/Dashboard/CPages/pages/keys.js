@@ -12,15 +12,19 @@ const ways = [["text", "text"], ["hex", "hex"]];
 const types = [["", "all"], ["string", "string"], ["hash", "hash"], ["list", "list"], ["set", "set"], ["zset", "sorted set"], ["stream", "stream"]];
 // A filtered request examines a limited number of keys, so filling one page may take several.
 const requestsPerPage = 20;
-const databaseHint = "Standalone Redis keys begin with their database, as in {db0}user:1.";
+const databases = [["", "none (stored keys)"], ...Array.from({ length: 16 }, (_, number) => [`${number}`, `${number}`])];
+
+// Standalone Redis mode stores the keys of database N under this prefix.
+const tagOf = (database) => (database ? `{db${database}}` : "");
+const databaseHint = (tag) => (tag ? "" : " For the keys that Redis clients see, choose a Redis database.");
 
 function sizeOf({ collection, bytes: length, truncated }) {
   if (collection) return `${collection.type}, ${plural(collection.elements, "element")}`;
   return truncated ? `${bytes(length)}, cut` : bytes(length);
 }
 
-function scanSummary({ pairs, more, examined }, number) {
-  if (pairs.length === 0 && !more) return number > 1 ? "No more keys." : `No keys. ${databaseHint}`;
+function scanSummary({ pairs, more, examined }, number, tag) {
+  if (pairs.length === 0 && !more) return number > 1 ? "No more keys." : `No keys.${databaseHint(tag)}`;
   const rest = !more ? "the last page" : examined ? `${plural(examined, "key")} examined; Next continues the search` : "there are more";
   return `${plural(pairs.length, "key")} on page ${number}; ${rest}`;
 }
@@ -35,6 +39,9 @@ export class Keys {
     this.type = select(types, params.type ?? "", (value) => change({ type: value }), { id: "type" });
     this.collection = new Collection((content) => this.#written(content));
     this.typed = select(ways, params.typed === "hex" ? "hex" : "text", (value) => change({ typed: value === "hex" ? "hex" : null }), { id: "typed" });
+    const database = databases.some(([name]) => name === params.db) ? params.db : "";
+    this.database = select(databases, database, (value) => this.#chooseDatabase(value), { id: "database" });
+    this.tag = tagOf(database);
     this.limit = select([["20", "20"], ["50", "50"], ["100", "100"]], params.limit ?? "50", (value) => change({ limit: value === "50" ? null : value }), { id: "limit" });
     this.shownAs = el("div", { class: "segments", role: "group", "aria-label": "Show bytes as" }, ...ways.map(([name]) =>
       button(name === "text" ? "Text, escaped" : "Hex", () => this.#show(name), { "data-way": name })));
@@ -52,12 +59,12 @@ export class Keys {
     this.pager = el("div", { class: "pager", hidden: true }, this.first, this.previous, this.next);
     const form = (action, ...content) => el("form", { class: "filters", on: { submit: (event) => { event.preventDefault(); action(); } } }, ...content);
     this.element = el("div", {}, el("h2", { text: "Keys" }),
-      el("div", { class: "row" }, field("Keys and prefixes are typed as", this.typed), this.shownAs),
+      el("div", { class: "row" }, field("Redis database", this.database), field("Keys and prefixes are typed as", this.typed), this.shownAs),
       el("section", { class: "card", "aria-labelledby": "get-title" }, el("h3", { id: "get-title", text: "Get one key" }),
         form(() => this.#get(), field("Key", this.key), el("button", { type: "submit", class: "primary", text: "Get" })), this.found, this.value, this.collection.element),
       el("section", { class: "card", "aria-labelledby": "scan-title" }, el("h3", { id: "scan-title", text: "Find keys" }),
         form(() => this.#scan([]), field("Prefix", this.prefix), field("Pattern (glob)", this.pattern), field("Type", this.type),
-          field("Keys of a page", this.limit), el("button", { type: "submit", class: "primary", text: "Scan" })),
+          field("Keys per page", this.limit), el("button", { type: "submit", class: "primary", text: "Scan" })),
         this.scanned, this.table, this.pager));
     this.pairs = [];
     this.afters = [];
@@ -66,6 +73,30 @@ export class Keys {
 
   // Nothing here comes with the updates: keys are asked for only on request.
   update() {}
+
+  // Results and pending requests belong to the previous database, so they are dropped.
+  #chooseDatabase(database) {
+    this.tag = tagOf(database);
+    change({ db: database });
+    this.getTurn = (this.getTurn ?? 0) + 1;
+    this.scanTurn = (this.scanTurn ?? 0) + 1;
+    this.answer = null;
+    this.pairs = [];
+    text(this.found, "");
+    text(this.scanned, "");
+    show(this.pager, false);
+    this.collection.close();
+    this.#drawValue();
+    this.#drawPairs();
+  }
+
+  #clientKey(body) {
+    return (bytesOf(body, "key") ?? new Uint8Array()).subarray(this.tag.length);
+  }
+
+  #storedBase64(key) {
+    return toBase64([...new TextEncoder().encode(this.tag), ...key]);
+  }
 
   #show(way) {
     this.way = way;
@@ -81,7 +112,7 @@ export class Keys {
   }
 
   #settings(name, string) {
-    return this.typed.value === "hex" ? { [`${name}Base64`]: toBase64(parseHex(string)) } : { [name]: string };
+    return this.typed.value === "hex" ? { [`${name}Base64`]: this.#storedBase64(parseHex(string)) } : { [name]: this.tag + string };
   }
 
   // asked: a key whose bytes are known, whatever the field says.
@@ -113,10 +144,10 @@ export class Keys {
     const where = `shard ${answer.shardId}, group ${answer.groupId}`;
     const ends = Number.isFinite(answer.remainingMs) ? `; expires in ${duration(answer.remainingMs)}` : "";
     const version = answer.version > 0 ? `; version ${answer.version}` : "";
-    const name = this.key.value ? "" : `${asText(bytesOf(answer, "key") ?? new Uint8Array()).slice(0, 80)}: `;
+    const name = this.key.value ? "" : `${asText(this.#clientKey(answer)).slice(0, 80)}: `;
     text(this.found, answer.found
       ? `✓ ${name}${sizeOf(answer)}${ends}${version}; ${where}`
-      : `${name}Not found; it would be in ${where}. ${databaseHint}`);
+      : `${name}Not found; it would be in ${where}.${databaseHint(this.tag)}`);
     attr(this.found, "title", answer.collection ? null : exact(answer.bytes, " bytes"));
     if (!this.value.hidden) text(this.value, this.#written(bytesOf(answer, "value") ?? new Uint8Array()));
   }
@@ -128,7 +159,7 @@ export class Keys {
     const wasDisabled = this.next.disabled;
     this.next.disabled = true;
     try {
-      const settings = asked ?? { ...this.#settings("prefix", this.prefix.value), pattern: this.pattern.value, type: this.type.value, limit: this.limit.value };
+      const settings = asked ?? { ...this.#settings("prefix", this.prefix.value), pattern: this.pattern.value && this.tag + this.pattern.value, type: this.type.value, limit: this.limit.value };
       if (!asked) change({ prefix: this.prefix.value, pattern: this.pattern.value });
       const page = await this.#search(settings, afters.at(-1), turn);
       if (turn !== this.scanTurn) return;
@@ -136,7 +167,7 @@ export class Keys {
       this.pairs = page.pairs;
       this.afters = afters;
       this.pageAfter = page.afterBase64;
-      text(this.scanned, scanSummary(page, afters.length + 1));
+      text(this.scanned, scanSummary(page, afters.length + 1, this.tag));
       show(this.pager, page.more || afters.length > 0);
       this.first.disabled = this.previous.disabled = afters.length === 0;
       this.next.disabled = !page.more || !page.afterBase64;
@@ -179,13 +210,13 @@ export class Keys {
     const key = parseHex(row.dataset.key);
     // Typed by hand, what is written with escapes would be another key: such a one isn't in the field.
     this.key.value = this.typed.value === "hex" ? row.dataset.key : asText(key).includes("\\") ? "" : asText(key);
-    this.#get({ keyBase64: toBase64(key) });
+    this.#get({ keyBase64: this.#storedBase64(key) });
     this.found.scrollIntoView({ block: "nearest" });
   }
 
   #drawPair(row, pair) {
     const [keyCell, valueCell, size] = row.children;
-    const key = bytesOf(pair, "key") ?? new Uint8Array();
+    const key = this.#clientKey(pair);
     if (!keyCell.firstChild) keyCell.append(el("span"), " ", button("Get", () => this.#getPair(row), { class: "small" }));
     row.dataset.key = asHex(key);
     text(keyCell.firstChild, this.#written(key));
