@@ -341,7 +341,7 @@ var targets: [Target] = [
     .target(
         name: "FlotillaRestoreCommands",
         dependencies: [
-            "FlotillaBackup", "FlotillaDataModel",
+            "FlotillaBackup", "FlotillaDataModel", "FlotillaInspectCommands",
             "FlotillaSharding", "FlotillaCommandSupport", "FlotillaInspect", "Keyspace", "RaftLog", "Engines",
             argumentParser,
         ],
@@ -543,7 +543,8 @@ if !coreOnly {
             name: "FlotillaClientCommands",
             dependencies: [
                 "Bytes", "Client", "Engines", "FlotillaCommandSupport", "FlotillaDataModel", "FlotillaInspect",
-                "FlotillaInspectCommands", "FlotillaOpenSSL", "FlotillaTLS", "Keyspace", argumentParser,
+                "FlotillaHost", "FlotillaInspectCommands", "FlotillaOpenSSL", "FlotillaPlacement", "FlotillaTLS",
+                "Keyspace", argumentParser,
                 .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
             ],
             path: "Sources/CLI/Client", swiftSettings: settings),

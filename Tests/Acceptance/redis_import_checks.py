@@ -94,7 +94,7 @@ def redis_import_copies_verifies_and_moves_back(engine):
     with target(engine) as (cluster, ours), standalone_redis(cluster.path) as port, Line(port, 60) as theirs:
         execute(theirs, ["SELECT", 3], ["SET", "string", "three"], ["SELECT", 0], *DATA)
         execute(theirs, ["XCLAIM", "stream", "g", "c", 0, 1, "IDLE", DAY, "RETRYCOUNT", 7], ["XDEL", "stream", 1])
-        require("--standalone" in run_import(cluster, port, code=1), "several databases must be refused")
+        require("--redis-db all" in run_import(cluster, port, code=1), "several databases must be refused")
         total = run_import(cluster, port, "--standalone", "--dry-run")["records"]
         equal((total - 1, cluster.contents()), (int(theirs.ask("DBSIZE")[1:]), {}))
 
@@ -103,7 +103,7 @@ def redis_import_copies_verifies_and_moves_back(engine):
         require("safe to repeat" in run_import(cluster, port, "--standalone", code=1), "the import must stop")
         execute(theirs, ["ACL", "SETUSER", "default", "+xpending"])
         execute(ours, ["RPUSH", "big:list", "stale"], ["SET", "set", "another type", "PX", DAY])
-        summary = run_import(cluster, port, "--standalone", "--verify")
+        summary = run_import(cluster, port, "--redis-db=all", "--verify")
         equal((summary["imported"], summary["verified"], cluster.get("{db3}string")), (total, total, "three"))
         require("is a Flotilla node" in run_import(cluster, cluster.host.resp_port, "--standalone", code=1),
                 "the cluster must not be its own source")
@@ -143,7 +143,7 @@ def redis_import_of_an_rdb_file_lists_keys_that_do_not_fit(engine):
             execute(theirs, ["FLUSHALL"], ["SET", "brief", 1, "EX", 500])
             equal(listed(run_import(cluster, port, "--verify", "--dry-run", "--timeout=600", code=2)), ["brief"])
             notes = cluster.cli("kv", "import", "--from", f"redis://127.0.0.1:{port}", "--timeout=60")[2]
-            require("already has keys" in notes and "without --standalone" in notes, notes)
+            require("already has keys" in notes and "--redis-db" not in notes, notes)
             execute(theirs, ["REPLICAOF", "127.0.0.1", *free_ports(1)])
             require("without its primary" in run_import(cluster, port, code=69), "a stale replica must be refused")
         require("secret" not in cluster.cli("kv", "import", "valkey://:secret@localhost")[2], "a password was printed")
@@ -223,7 +223,7 @@ def sidekiq_finishes_every_job_after_an_import_from_redis(engine):
             wait_for("the worker to disconnect", lambda: b"connected_clients:1\r" in theirs.ask("INFO", "clients"))
             with started(["ruby", "moved_jobs.rb"], log, env=source) as producer:
                 equal(producer.wait(300), 0)
-            run_import(cluster, port, "--standalone", "--verify")
+            run_import(cluster, port, "--redis-db=all", "--verify")
         equal(sizes(ours), [b":20"] * 3)
         done.touch()
         with started(worker, log, env=environment(cluster.host.resp_port, "target")):

@@ -18,10 +18,12 @@ struct BatchResult: Sendable {
 
     var outcome: Outcome
     var exitCode: Int32
+    /// The key, if it was absent or had another value.
+    var missedKey: [UInt8]?
 
     var bytes: Int {
         if case .value(let value) = outcome { return value.count }
-        return 0
+        return missedKey?.count ?? 0
     }
 }
 

@@ -1,3 +1,5 @@
+package import FlotillaDataModel
+
 /// Divides what comes in pieces into lines. A line feed ends one, a carriage return before it is a part of the end, and the
 /// last line needs none.
 package struct LineSplitter {
@@ -65,6 +67,12 @@ package enum BatchOperation: Equatable, Sendable {
     case delete([UInt8])
     case compareAndSet([UInt8], expected: [UInt8], value: [UInt8])
 
+    var key: [UInt8] {
+        switch self {
+        case .get(let key), .put(let key, _), .append(let key, _), .delete(let key), .compareAndSet(let key, _, _): key
+        }
+    }
+
     /// Why a line asks for nothing.
     package struct Mistake: Error, Equatable, Sendable {
         package var sentence: String
@@ -74,8 +82,8 @@ package enum BatchOperation: Equatable, Sendable {
         "lines are get KEY, put KEY VALUE, append KEY VALUE, delete KEY, or cas KEY EXPECTED VALUE"
 
     /// Returns `nil` for a blank line or a comment.
-    package init?(_ bytes: [UInt8], isQuoted: Bool = false) throws(Mistake) {
-        guard var line = InputLine(bytes, isQuoted: isQuoted) else { return nil }
+    package init?(_ bytes: [UInt8], isQuoted: Bool = false, database: RedisDatabase = .keyspace) throws(Mistake) {
+        guard var line = InputLine(bytes, isQuoted: isQuoted, database: database) else { return nil }
         do throws(InputLine.Failure) { self = try line.parse(Self.parse) } catch {
             throw Mistake(sentence: "\"\(line.excerpt)\" is not a valid operation; \(error.message(usage: Self.forms))")
         }

@@ -19,6 +19,7 @@ struct ExportCommand: AsyncParsableCommand {
     private static let concurrency: Int = 32
 
     @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var redis: RedisDatabaseOption
     @Option(help: "JSON Lines (json or jsonl) or CSV.") var format: Format = .json
     @Option(help: "Only keys with this prefix.") var prefix: ByteArgument = ByteArgument()
 
@@ -27,14 +28,15 @@ struct ExportCommand: AsyncParsableCommand {
     func run() async throws {
         let shards: [ShardID] = try await cluster.makeController().query().map.shardIDs
         let client: FlotillaClient = cluster.makeClient()
-        let range: ScanRange = ScanRange(prefix: prefix.bytes)
+        let range: ScanRange = redis.database.storedRange(prefix: prefix.bytes)
+        let databaseShard = redis.database.isStandalone ? Slot.shard(of: range.start, shardCount: shards.count) : nil
         let bar: TerminalBar = TerminalBar()
         bar.giveWay()
         if format == .csv { try StandardOutput.write(recordFormat.header) }
         var count: Int = 0
         do {
             defer { bar.clear() }
-            for shard in shards {
+            for shard in shards where databaseShard ?? shard == shard {
                 var start: [UInt8]? = range.start
                 while let key = start {
                     let (pairs, more): ([KvPair], Bool) = try await client.pageWithExpiries(
@@ -52,6 +54,8 @@ struct ExportCommand: AsyncParsableCommand {
             throw error
         }
         note("exported \(count) keys")
+        guard count == 0 else { return }
+        await cluster.suggestRedisDatabase(for: prefix.bytes, isPrefix: true, missedIn: redis.database, client)
     }
 
     /// Returns the number of keys that were deleted since the scan.
@@ -84,7 +88,7 @@ struct ExportCommand: AsyncParsableCommand {
         var writer = RecordWriter(recordFormat)
         func write(_ page: CollectionPage, isFirst: Bool) throws {
             var output: [UInt8] = []
-            writer.append(page, of: key, isFirst: isFirst, to: &output)
+            writer.append(page, of: redis.database.clientKey(key), isFirst: isFirst, to: &output)
             try StandardOutput.write(output)
         }
         try write(first, isFirst: true)
@@ -95,7 +99,7 @@ struct ExportCommand: AsyncParsableCommand {
             try write(page, isFirst: false)
         }
         guard latest?.version != first.version else { return }
-        let name: String = String(decoding: TerminalText.escape(key), as: UTF8.self)
+        let name: String = String(decoding: TerminalText.escape(redis.database.clientKey(key)), as: UTF8.self)
         note(
             "flotilla: the \(first.type.name) \(name) changed during its export, so elements may be missing or repeated"
         )
@@ -106,7 +110,8 @@ struct ExportCommand: AsyncParsableCommand {
         var output: [UInt8] = []
         for pair in pairs {
             writer.append(
-                key: pair.key, value: pair.value, expiry: pair.expiry == .max ? nil : pair.expiry, to: &output)
+                key: redis.database.clientKey(pair.key), value: pair.value,
+                expiry: pair.expiry == .max ? nil : pair.expiry, to: &output)
         }
         return output
     }

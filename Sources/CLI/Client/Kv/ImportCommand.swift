@@ -3,23 +3,25 @@ internal import Bytes
 import Client
 import FlotillaCommandSupport
 internal import FlotillaDataModel
+import FlotillaInspectCommands
 import FoundationEssentials
 internal import Keyspace
 
 struct ImportCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
-        commandName: "import", abstract: "Write the keys of a JSON Lines or CSV file, or of a Redis server.",
+        commandName: "import", abstract: "Load keys from a JSON or CSV file, or from a Redis server.",
         discussion: """
-            Reads the output of `kv export` and `snapshot dump`, or your own file with the fields key and value, and \
-            optionally ttl (seconds) or endMs (Unix milliseconds). The whole file is checked before anything is written. \
-            Existing keys are overwritten, and the last unexpired record of a key wins.
+            Reads the output of `kv export` and `snapshot dump`, or your own CSV, JSON Lines or JSON array with the \
+            fields key and value, and optionally ttl (seconds) or endMs (Unix milliseconds). The whole file is checked \
+            before anything is written. Existing keys are overwritten, and the last unexpired record of a key wins.
 
             With --from, it copies all types, TTLs and consumer groups from a Redis server or cluster. Stop its \
-            writers first. Keys that do not fit are listed and skipped, and the exit code is then 1.
+            writers first. Keys that are too large are listed and skipped, and the exit code is then 1. --redis-db all \
+            copies each database to the one with the same number.
 
             Examples:
-              flotilla kv import users.csv
-              flotilla kv import --from redis://localhost:6379 --standalone --verify
+              flotilla kv import users.csv --redis-db 0
+              flotilla kv import --from redis://localhost:6379 --redis-db all --verify
             """)
 
     /// Records are written in windows, one after the other. A window holds each key once.
@@ -29,10 +31,11 @@ struct ImportCommand: AsyncParsableCommand {
     private static let spoolBytesMax: Int = 1 << 30
 
     @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var target: RedisDatabasesOption
     @Argument(help: "The file; - reads standard input.", transform: Self.path) var file: String?
-    @Flag(help: "Only check the file, or list the Redis keys that do not fit.") var dryRun: Bool = false
-    @Flag(inversion: .prefixedNo, help: "CSV keys and values are hexadecimal in rows without an encoding.") var hex:
-        Bool?
+    @Flag(help: "Write nothing; check the file, or list the Redis keys that are too large.") var dryRun: Bool = false
+    @Flag(inversion: .prefixedNo, help: "Read CSV keys and values as hexadecimal, unless a row names its encoding.")
+    var hex: Bool?
     @OptionGroup(title: "Import from Redis") var redis: RedisImportOptions
 
     /// A URL that may hold a password is left to `validate`, because a parser error would quote it.
@@ -49,10 +52,13 @@ struct ImportCommand: AsyncParsableCommand {
             throw ValidationError("Give either a file or --from redis://HOST:PORT.")
         }
         guard hex == nil || file != nil else { throw ValidationError("--hex and --no-hex apply only to a file.") }
+        if target.isAll, file != nil {
+            throw ValidationError("--redis-db all needs --from; for a file, give one database, such as --redis-db 0.")
+        }
     }
 
     func run() async throws {
-        guard let file else { return try await RedisImport(redis, into: cluster, isDryRun: dryRun).run() }
+        guard let file else { return try await RedisImport(redis, into: cluster, target, isDryRun: dryRun).run() }
         let input: ImportFile
         var spool: RecordSpool?
         do throws(ImportError) {
@@ -62,8 +68,24 @@ struct ImportCommand: AsyncParsableCommand {
             note("flotilla: \(file): \(error.cause)")
             throw Exit.failed
         }
-        let total: Int = try check(input, named: file, keepingIn: &spool)
-        let expired: Int = dryRun ? 0 : try await load(input, named: file, from: spool, total: total)
+        let (total, tagged) = try check(input, named: file, keepingIn: &spool)
+        try await withWarning(warning(total: total, tagged: tagged)) {
+            try summarize(total: total, expired: dryRun ? 0 : await load(input, named: file, from: spool, total: total))
+        }
+    }
+
+    private func warning(total: Int, tagged: Int) async -> String? {
+        if target.isGiven {
+            guard tagged > 0 else { return nil }
+            return "\(tagged) of \(total) records already name a database, as in {db0}city, and Redis clients will see "
+                + "that as part of the key; omit --redis-db for a file that was exported without it"
+        }
+        // A dry run needs no cluster.
+        guard !dryRun, tagged < total, await cluster.isStandaloneRedis() == true else { return nil }
+        return "Redis clients will not see \(total - tagged) of \(total) records; to import for them, add --redis-db 0"
+    }
+
+    private func summarize(total: Int, expired: Int) throws {
         if cluster.format == .json {
             try confirmJSON(["records": total, "imported": dryRun ? 0 : total - expired, "expired": expired])
         } else {
@@ -75,22 +97,25 @@ struct ImportCommand: AsyncParsableCommand {
         }
     }
 
-    /// Returns the number of records.
-    private func check(_ input: ImportFile, named file: String, keepingIn spool: inout RecordSpool?) throws -> Int {
+    /// Returns the number of records, and of those whose key in the file begins with `{dbN}`.
+    private func check(_ input: ImportFile, named file: String, keepingIn spool: inout RecordSpool?) throws -> (
+        total: Int, tagged: Int
+    ) {
         // A file that can be read again does not depend on the spool.
         func keep(_ write: (RecordSpool) throws(ImportError) -> Void) throws(ImportError) {
             guard let open = spool else { return }
             guard input.canBeReadAgain else { return try write(open) }
             if (try? write(open)) == nil || open.bytes > Self.spoolBytesMax { spool = nil }
         }
-        var reader: RecordReader = RecordReader(input.lines(), isHex: hex)
-        var count: Int = 0
+        var reader: RecordReader = RecordReader(input.lines(), isHex: hex, database: target.database)
+        var (count, tagged) = (0, 0)
         let bar: TerminalBar = TerminalBar()
         do throws(ImportError) {
             defer { bar.clear() }
             while let record = try reader.next() {
                 try keep { (spool) throws(ImportError) in try spool.append(record) }
                 count += 1
+                if target.database.clientKey(record.key).withUnsafeBytes(RedisDatabase.holding) != nil { tagged += 1 }
                 if count % Self.windowKeys == 0 { bar.show(0, of: 0, "checked \(count) records") }
             }
             try keep { (spool) throws(ImportError) in try spool.finish() }
@@ -105,13 +130,13 @@ struct ImportCommand: AsyncParsableCommand {
                 ? "" : " and writes a byte as \\xNN; to read cells literally, rename the column shard to Shard"
             note("flotilla: the header is that of an old `snapshot dump`, which has no TTLs\(effect)")
         }
-        return count
+        return (count, tagged)
     }
 
     /// Reads each window while the previous one is written. Returns the number of expired records.
     private func load(_ input: ImportFile, named file: String, from spool: RecordSpool?, total: Int) async throws -> Int
     {
-        var reader = RecordReader(input.lines(), isHex: hex)
+        var reader = RecordReader(input.lines(), isHex: hex, database: target.database)
         var (count, written, expired) = (0, 0, 0)
         func nextWindow() throws(ImportError) -> [[TransferRecord]] {
             let now = UInt64(Date().timeIntervalSince1970 * 1_000)
@@ -140,7 +165,8 @@ struct ImportCommand: AsyncParsableCommand {
                 async let incomplete = client.write(window)
                 next = try nextWindow()
                 for position in try await incomplete {
-                    let name = String(decoding: window[position][0].key, as: UTF8.self).debugDescription
+                    let name = String(decoding: target.database.clientKey(window[position][0].key), as: UTF8.self)
+                        .debugDescription
                     note("flotilla: warning: skipped part of \(name), which expired or was deleted during the import")
                 }
                 written = end

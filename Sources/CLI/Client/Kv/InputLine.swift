@@ -1,4 +1,5 @@
 internal import FlotillaCommandSupport
+internal import FlotillaDataModel
 
 /// The line grammar of `kv batch` and `kv txn`: an operation name in any case, then its arguments.
 ///
@@ -13,7 +14,7 @@ package struct InputLine {
     }
 
     static let quotingHelp: String =
-        #"Split arguments at blanks, and allow "double quotes" with \n, \r, \t, \", \\ and \xNN, or 'single quotes'."#
+        #"Split arguments at spaces and tabs, and allow "double quotes" with \n, \r, \t, \", \\ and \xNN, or 'single quotes'."#
 
     private static let space: UInt8 = 0x20
     private static let quotes: [[UInt8]] = ["\"", "'", "“", "‘", "„"].map { (quote: String) in Array(quote.utf8) }
@@ -31,15 +32,16 @@ package struct InputLine {
     /// Empty, or it begins with a separator.
     private var rest: ArraySlice<UInt8>
     private let isQuoted: Bool
+    private let database: RedisDatabase
 
     /// Returns `nil` for a blank line or a comment.
-    init?(_ bytes: [UInt8], isQuoted: Bool) {
+    init?(_ bytes: [UInt8], isQuoted: Bool, database: RedisDatabase) {
         line = bytes.dropFirst(bytes.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0).drop(while: Self.isBlank)
         guard let first = line.first, first != UInt8(ascii: "#") || line.contains(13) else { return nil }
         let word: ArraySlice<UInt8> = line.prefix { !Self.isBlank($0) }
         name = String(decoding: word.prefix(32), as: UTF8.self).lowercased()
         rest = line[word.endIndex...]
-        self.isQuoted = isQuoted
+        (self.isQuoted, self.database) = (isQuoted, database)
     }
 
     private static func isBlank(_ byte: UInt8) -> Bool { byte == space || byte == 9 }
@@ -59,9 +61,11 @@ package struct InputLine {
         return value
     }
 
+    /// Returns the stored key.
+    ///
     /// - Parameter takesRest: without quoting, the key is the rest of the line.
     mutating func key(takesRest: Bool = false) throws(Failure) -> [UInt8] {
-        if isQuoted { return try quotedArgument() }
+        if isQuoted { return database.storedKey(try quotedArgument()) }
         let key: [UInt8] = try plainArgument(takesRest: takesRest)
         if Self.quotes.contains(where: { key.starts(with: $0) }) {
             throw .ambiguous("the key begins with a quote; use --quoted")
@@ -72,7 +76,7 @@ package struct InputLine {
         if key.isEmpty || key.first == Self.space || key.last == Self.space {
             throw .ambiguous("there is an extra space; separate with one space, or use --quoted")
         }
-        return key
+        return database.storedKey(key)
     }
 
     /// An argument that is neither a key nor the last value.

@@ -2,6 +2,8 @@ import ArgumentParser
 import Client
 import Engines
 import FlotillaCommandSupport
+internal import FlotillaDataModel
+import FlotillaInspectCommands
 
 extension KvVerb {
     struct Batch: AsyncParsableCommand {
@@ -18,6 +20,7 @@ extension KvVerb {
                   printf 'put a 1\\nget a\\n' | flotilla kv batch --in-order
                 """)
         @OptionGroup var cluster: ClusterOptions
+        @OptionGroup var redis: RedisDatabaseOption
         @Flag(help: "Execute the operations sequentially.") var inOrder = false
         @Flag(help: ArgumentHelp(InputLine.quotingHelp)) var quoted: Bool = false
 
@@ -28,16 +31,18 @@ extension KvVerb {
         func run() async throws {
             let client = cluster.makeClient()
             let feed = BatchFeed(runningMax: inOrder ? 1 : Self.runningMax)
-            try HostThread.detach(name: "input") { [quoted] in
-                feed.read { await Self.carryOut($0, isQuoted: quoted, client) }
+            try HostThread.detach(name: "input") {
+                feed.read { await carryOut($0, client) }
             }
             var worst = ExitCode.success
             var failure: OutputFailure?
+            var missedKey: [UInt8]?
             for await _ in feed.changes {
                 let (results, isOver) = feed.take()
                 for result in results where result.exitCode != 0 && (worst == .success || worst == Exit.notFound) {
                     worst = ExitCode(result.exitCode)
                 }
+                missedKey = missedKey ?? results.lazy.compactMap(\.missedKey).first
                 let text = try text(results)
                 if failure == nil {
                     do throws(OutputFailure) { try StandardOutput.write(text) } catch { failure = error }
@@ -64,6 +69,7 @@ extension KvVerb {
                     """)
                 throw Exit.failed
             }
+            if let missedKey { await cluster.suggestRedisDatabase(for: missedKey, missedIn: redis.database, client) }
             if worst != .success { throw worst }
         }
 
@@ -108,26 +114,28 @@ extension KvVerb {
             return object
         }
 
-        private static func carryOut(_ line: LineSplitter.Line, isQuoted: Bool, _ client: FlotillaClient) async
-            -> BatchResult
-        {
+        private func carryOut(_ line: LineSplitter.Line, _ client: FlotillaClient) async -> BatchResult {
             guard case .whole(let bytes) = line else {
                 return BatchResult(
                     outcome: .error("the line exceeds the maximum key and value size"), exitCode: Exit.usage.rawValue)
             }
             let operation: BatchOperation?
-            do throws(BatchOperation.Mistake) { operation = try BatchOperation(bytes, isQuoted: isQuoted) } catch {
+            do throws(BatchOperation.Mistake) {
+                operation = try BatchOperation(bytes, isQuoted: quoted, database: redis.database)
+            } catch {
                 return BatchResult(outcome: .error(error.sentence), exitCode: Exit.usage.rawValue)
             }
             guard let operation else { return BatchResult(outcome: .blank, exitCode: 0) }
             do throws(ClientError) {
-                let outcome = try await carryOut(operation, client)
+                let outcome = try await Self.carryOut(operation, client)
                 let isThere =
                     switch outcome {
                     case .absent, .unequal: false
                     default: true
                     }
-                return BatchResult(outcome: outcome, exitCode: isThere ? 0 : Exit.notFound.rawValue)
+                return BatchResult(
+                    outcome: outcome, exitCode: isThere ? 0 : Exit.notFound.rawValue,
+                    missedKey: isThere ? nil : operation.key)
             } catch {
                 return BatchResult(outcome: .error(error.message), exitCode: error.exitCode.rawValue)
             }

@@ -1,6 +1,8 @@
 import ArgumentParser
 import Client
 import FlotillaCommandSupport
+internal import FlotillaDataModel
+import FlotillaInspectCommands
 internal import Keyspace
 
 extension KvVerb {
@@ -12,6 +14,7 @@ extension KvVerb {
                 are not listed. Rebalancing cannot spread one hot key; split it into several keys.
                 """)
         @OptionGroup var cluster: ClusterOptions
+        @OptionGroup var redis: RedisDatabaseOption
         @Option(help: "Maximum number of keys, 1 to 1000.") var limit = 20
 
         func validate() throws { try require("--limit", limit, in: 1...1_000) }
@@ -28,15 +31,16 @@ extension KvVerb {
             let leaders = nodes.compactMap(\.status).filter { $0.role == .leader }
             let silent = Set(map.groups.keys).subtracting(leaders.map(\.gid)).sorted()
             if !silent.isEmpty {
-                note("flotilla: no leader of group \(silent.map(\.description).joined(separator: ", ")) answers")
+                note("flotilla: no leader of group \(silent.map(\.description).joined(separator: ", ")) responds")
             }
             let found = leaders.flatMap { leader in leader.hotKeys.map { (gid: leader.gid, hot: $0) } }
+                .filter { $0.hot.key.starts(with: redis.database.prefix) }
                 .sorted { $0.hot.reads + $0.hot.writes > $1.hot.reads + $1.hot.writes }.prefix(limit)
             if cluster.format == .json {
                 return try writeJSON(
                     found.map { gid, hot in
                         var row = JSONObject()
-                        row.setBytes("key", hot.key)
+                        row.setBytes("key", redis.database.clientKey(hot.key))
                         row.set("shardId", Slot.shard(of: hot.key, shardCount: map.shardCount))
                         row.set("groupId", gid)
                         row.set("readsPerSecond", hot.reads.rounded())
@@ -49,10 +53,11 @@ extension KvVerb {
                 tableText(
                     ["KEY", "SHARD", "GROUP", "READS/S", "WRITES/S"],
                     found.map { gid, hot in
-                        [
+                        let key = redis.database.clientKey(hot.key)
+                        return [
                             String(
-                                decoding: TerminalText.escape(Array(hot.key.prefix(Limits.shortKeyBytesMax))),
-                                as: UTF8.self) + (hot.key.count > Limits.shortKeyBytesMax ? "…" : ""),
+                                decoding: TerminalText.escape(Array(key.prefix(Limits.shortKeyBytesMax))),
+                                as: UTF8.self) + (key.count > Limits.shortKeyBytesMax ? "…" : ""),
                             "\(Slot.shard(of: hot.key, shardCount: map.shardCount))", "\(gid)",
                             "\(Int(hot.reads.rounded()))", "\(Int(hot.writes.rounded()))",
                         ]

@@ -2,6 +2,7 @@ import ArgumentParser
 import Client
 import FlotillaCommandSupport
 internal import FlotillaDataModel
+import FlotillaInspectCommands
 internal import Keyspace
 
 extension KvVerb {
@@ -17,11 +18,12 @@ extension KvVerb {
                   flotilla kv scan --prefix user: --limit 10
                 """)
         @OptionGroup var cluster: ClusterOptions
+        @OptionGroup var redis: RedisDatabaseOption
         @Flag(help: "Read from any replica. The result is still linearizable.") var followerReads: Bool = false
-        @Option(help: "First key.") var start = ByteArgument()
-        @Option(help: "Exclusive upper bound; empty means no bound.") var end = ByteArgument()
+        @Option(help: "Start at this key.") var start = ByteArgument()
+        @Option(help: "Stop before this key (default: no bound).") var end = ByteArgument()
         @Option(help: "Only keys with this prefix.") var prefix = ByteArgument()
-        @Option(help: "Maximum number of pairs, at least 0 (default: 1000, and a note if there are more).")
+        @Option(help: "Maximum number of keys (default: 1000).")
         var limit: Int?
         @Flag(help: "Print keys only.") var keysOnly = false
 
@@ -33,7 +35,7 @@ extension KvVerb {
         }
 
         func run() async throws {
-            let range = ScanRange(start: start.bytes, end: end.bytes, prefix: prefix.bytes)
+            let range = redis.database.storedRange(start: start.bytes, end: end.bytes, prefix: prefix.bytes)
             if range.isEmpty || limit == 0 { return try write([]) }
             if let limit { return try await print(range, limit) }
             // One more than is printed says whether there are more.
@@ -49,6 +51,7 @@ extension KvVerb {
             let isCut = limit == nil && pairs.count > Self.limitUsual
             if isCut { pairs.removeLast() }
             try write(pairs)
+            if pairs.isEmpty { await suggestRedisDatabase(client) }
             if isCut {
                 note("flotilla: there are more keys than these \(Self.limitUsual); raise --limit to see them")
             }
@@ -71,6 +74,11 @@ extension KvVerb {
             }
             if let failure { throw failure }
             if cluster.format == .json { try isFirst ? write([]) : StandardOutput.write("\n]\n") }
+            if isFirst { await suggestRedisDatabase(client) }
+        }
+
+        private func suggestRedisDatabase(_ client: FlotillaClient) async {
+            await cluster.suggestRedisDatabase(for: prefix.bytes, isPrefix: true, missedIn: redis.database, client)
         }
 
         /// Continues a JSON array.
@@ -82,7 +90,7 @@ extension KvVerb {
 
         private func object(_ pair: KvPair) -> JSONObject {
             var object: JSONObject = JSONObject()
-            object.setBytes("key", pair.key)
+            object.setBytes("key", redis.database.clientKey(pair.key))
             if let type = pair.type { object.set("type", type) }
             if !keysOnly { object.setBytes("value", pair.value) }
             return object
@@ -93,7 +101,8 @@ extension KvVerb {
             let isShown = StandardOutput.isTerminal
             var text: [UInt8] = []
             for pair in pairs {
-                text += isShown ? TerminalText.escape(pair.key) : pair.key
+                let key = redis.database.clientKey(pair.key)
+                text += isShown ? TerminalText.escape(key) : key
                 if !keysOnly {
                     text.append(9)
                     if let type = pair.type { text += "(\(type))".utf8 }

@@ -1,6 +1,8 @@
 import ArgumentParser
 import Client
 import FlotillaCommandSupport
+internal import FlotillaDataModel
+import FlotillaInspectCommands
 internal import Keyspace
 
 extension KvVerb {
@@ -17,14 +19,15 @@ extension KvVerb {
                   put-for TTL KEY VALUE | keep-for TTL KEY | keep KEY
 
                 The transaction is atomic and prints one result per step. All keys must be in one slot: give them \
-                the same {tag}. Prefixes and ranges must include the tag, and each such step covers at most 4096 \
-                keys. keep-for sets a TTL, such as 90s or 1h30m; keep removes it. Blank lines and lines starting \
-                with # are ignored.
+                the same {tag}, which prefixes and ranges must include too. With --redis-db, no tag is needed. A step on \
+                a prefix or range covers at most 4096 keys. keep-for sets a TTL, such as 90s or 1h30m; keep removes \
+                it. Blank lines and lines starting with # are ignored.
 
                 Example:
                   printf 'add {ann}cash -5\\nadd {ann}spent 5\\n' | flotilla kv txn
                 """)
         @OptionGroup var cluster: ClusterOptions
+        @OptionGroup var redis: RedisDatabaseOption
         @Flag(help: ArgumentHelp(InputLine.quotingHelp)) var quoted: Bool = false
 
         func run() async throws {
@@ -34,7 +37,9 @@ extension KvVerb {
                 throw Exit.usage
             }
             let text: TransactionText
-            do throws(TransactionText.Mistake) { text = try TransactionText(lines, isQuoted: quoted) } catch {
+            do throws(TransactionText.Mistake) {
+                text = try TransactionText(lines, isQuoted: quoted, database: redis.database)
+            } catch {
                 note("flotilla: \(error.sentence)")
                 throw Exit.usage
             }
@@ -47,14 +52,18 @@ extension KvVerb {
                 object.set("succeeded", obstacle == nil)
                 if !incomplete.isEmpty { object.set("incompleteLines", incomplete) }
                 if let obstacle { object.set("error", obstacle) }
-                object.set("results", obstacle == nil ? outcome.answers.map { Self.object($0, outcome.time) } : [])
+                object.set("results", obstacle == nil ? outcome.answers.map { self.object($0, outcome.time) } : [])
                 try obstacle == nil ? confirmJSON(object) : writeJSON(object)
             } else if obstacle == nil {
                 let isShown = StandardOutput.isTerminal
                 for answer in outcome.answers {
-                    let line = Self.line(answer)
+                    let line = self.line(answer)
                     try StandardOutput.confirm((isShown ? TerminalText.escape(line, keepsLines: true) : line) + [10])
                 }
+            }
+            let missed = zip(text.transaction.steps, outcome.answers).first { $1 == .absent }?.0.key
+            if let key = missed ?? (obstacle == nil ? nil : text.transaction.guards.first?.key) {
+                await cluster.suggestRedisDatabase(for: key, missedIn: redis.database, client)
             }
             guard let obstacle else { return }
             if cluster.format != .json { note("flotilla: nothing was done: \(obstacle)") }
@@ -80,18 +89,19 @@ extension KvVerb {
             return "line \(text.lines[outcome.answers.count - 1]): \(why)"
         }
 
-        private static func line(_ answer: KeyAnswer) -> [UInt8] {
+        private func line(_ answer: KeyAnswer) -> [UInt8] {
             switch answer {
             case .absent: Array("(absent)".utf8)
             case .value(let value, _, _): value
             case .done, .refused: Array("OK".utf8)
             case .length(let length): Array("\(length)".utf8)
             case .number(let number): Array("\(number)".utf8)
-            case .pairs(let pairs): Array(pairs.map { $0.key + Array(" ".utf8) + $0.value }.joined(separator: [10]))
+            case .pairs(let pairs):
+                Array(pairs.map { redis.database.clientKey($0.key) + [0x20] + $0.value }.joined(separator: [10]))
             }
         }
 
-        private static func object(_ answer: KeyAnswer, _ time: UInt64) -> JSONObject {
+        private func object(_ answer: KeyAnswer, _ time: UInt64) -> JSONObject {
             var object = JSONObject()
             switch answer {
             case .absent: object.set("absent", true)
@@ -107,7 +117,7 @@ extension KvVerb {
                     "pairs",
                     pairs.map { pair in
                         var row = JSONObject()
-                        row.setBytes("key", pair.key)
+                        row.setBytes("key", redis.database.clientKey(pair.key))
                         row.setBytes("value", pair.value)
                         return row
                     })
@@ -121,15 +131,16 @@ extension KvVerb {
         static let configuration = CommandConfiguration(
             commandName: "ttl", abstract: "Print a key's remaining TTL in seconds; exit code 2 if the key is absent.",
             discussion: """
-                Prints "endless" for a key without a TTL. --set and --remove change the TTL first.
+                For a key that never expires, it prints the word "endless". --set and --remove change the TTL first.
 
                 Example:
                   flotilla kv ttl session --set 1h
                 """)
         @OptionGroup var cluster: ClusterOptions
+        @OptionGroup var redis: RedisDatabaseOption
         @Option(help: "Expire the key after this duration, such as 90s or 1h30m.") var set: GoDuration?
         @Flag(help: "Remove the key's TTL.") var remove = false
-        @Argument var key: ByteArgument
+        @Argument(help: "The key.") var key: ByteArgument
 
         func validate() throws {
             if remove, set != nil { throw ValidationError("Give --set or --remove, not both.") }
@@ -137,15 +148,18 @@ extension KvVerb {
 
         func run() async throws {
             let client = cluster.makeClient()
-            let key = key.bytes
+            let key = redis.database.storedKey(key.bytes)
             let (time, isChanged) = (set?.value, remove || set != nil)
             let remaining = try await report { () throws(ClientError) in
                 try await isChanged ? client.limit(key, to: time) : client.remaining(key)
             }
-            guard let remaining else { throw Exit.notFound }
+            guard let remaining else {
+                await cluster.suggestRedisDatabase(for: key, missedIn: redis.database, client)
+                throw Exit.notFound
+            }
             if cluster.format == .json {
                 var object = JSONObject()
-                object.setBytes("key", key)
+                object.setBytes("key", self.key.bytes)
                 if case .time(let time) = remaining { object.set("remainingMilliseconds", time.milliseconds) }
                 try isChanged ? confirmJSON(object) : writeJSON(object)
             } else {

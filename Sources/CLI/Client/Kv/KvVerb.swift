@@ -1,6 +1,8 @@
 package import ArgumentParser
 import Client
 import FlotillaCommandSupport
+internal import FlotillaDataModel
+import FlotillaInspectCommands
 internal import Keyspace
 
 package struct KvVerb: AsyncParsableCommand {
@@ -9,9 +11,11 @@ package struct KvVerb: AsyncParsableCommand {
         discussion: """
             Keys and values are arbitrary bytes. If one starts with a dash, put -- before the arguments: flotilla \
             kv put -- KEY -5
+
+            In standalone Redis mode, which is the default, add --redis-db 0 to use the keys that Redis clients see.
             """,
         subcommands: [
-            Get.self, Put.self, Append.self, Delete.self, CompareAndSet.self, Scan.self, Batch.self, Txn.self,
+            Get.self, Put.self, Append.self, DeleteCommand.self, CompareAndSet.self, Scan.self, Batch.self, Txn.self,
             TTL.self, WatchCommand.self, ExportCommand.self, ImportCommand.self, HotKeys.self, Sessions.self,
         ])
 
@@ -24,31 +28,38 @@ package struct KvVerb: AsyncParsableCommand {
                 A newline follows the value. On a terminal, non-printable bytes appear as \\xNN. -w json adds the \
                 key's version, for `kv cas --if-version`.
 
-                Example:
+                Examples:
                   flotilla kv get city
+                  flotilla kv get --redis-db 0 city
                 """)
         @OptionGroup var cluster: ClusterOptions
+        @OptionGroup var redis: RedisDatabaseOption
         @Flag(help: "Read from any replica. The result is still linearizable.") var followerReads: Bool = false
-        @Argument var key: ByteArgument
+        @Argument(help: "The key.") var key: ByteArgument
 
         func run() async throws {
             let client = cluster.makeClient(followerReads: followerReads)
-            let key = key.bytes
+            let stored = redis.database.storedKey(key.bytes)
             if cluster.format == .json {
-                let found = try await report { () throws(ClientError) in try await client.record(key) }
-                guard let found else { throw Exit.notFound }
+                let found = try await report { () throws(ClientError) in try await client.record(stored) }
+                guard let found else { throw await notFound(client) }
                 var object = JSONObject()
-                object.setBytes("key", key)
+                object.setBytes("key", key.bytes)
                 object.setBytes("value", found.value)
                 object.set("version", found.version)
                 if case .time(let time) = found.remaining { object.set("remainingMilliseconds", time.milliseconds) }
                 try writeJSON(object)
             } else {
-                let value = try await report { () throws(ClientError) in try await client.get(key) }
-                guard let value else { throw Exit.notFound }
+                let value = try await report { () throws(ClientError) in try await client.get(stored) }
+                guard let value else { throw await notFound(client) }
                 let isShown = StandardOutput.isTerminal
                 try StandardOutput.write((isShown ? TerminalText.escape(value, keepsLines: true) : value) + [10])
             }
+        }
+
+        private func notFound(_ client: FlotillaClient) async -> ExitCode {
+            await cluster.suggestRedisDatabase(for: key.bytes, missedIn: redis.database, client)
+            return Exit.notFound
         }
     }
 
@@ -61,19 +72,20 @@ package struct KvVerb: AsyncParsableCommand {
                   flotilla kv put --ttl 90s session abc123
                 """)
         @OptionGroup var cluster: ClusterOptions
+        @OptionGroup var redis: RedisDatabaseOption
         @Option(help: "Expire the key after this duration, such as 90s or 1h30m.") var ttl: GoDuration?
-        @Argument var key: ByteArgument
+        @Argument(help: "The key.") var key: ByteArgument
         @Argument(help: "The value; - reads it from standard input.") var value: ByteArgument
 
         func validate() throws {
             if let ttl, ttl.value < .milliseconds(1) {
-                throw ValidationError("--ttl takes 1ms at least; `kv delete` removes a key.")
+                throw ValidationError("--ttl must be at least 1ms; `kv delete` removes a key.")
             }
         }
 
         func run() async throws {
             let client = cluster.makeClient()
-            let (key, value, lifetime) = (key.bytes, try value.orStandardInput(), ttl?.value)
+            let (key, value, lifetime) = (redis.database.storedKey(key.bytes), try value.orStandardInput(), ttl?.value)
             try await report { () throws(ClientError) in
                 if let lifetime {
                     try await client.put(key, value, for: lifetime)
@@ -87,31 +99,17 @@ package struct KvVerb: AsyncParsableCommand {
 
     struct Append: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "append", abstract: "Append to the value of a key; prints its new length.")
+            commandName: "append", abstract: "Append to a key's value, and print its new length.")
         @OptionGroup var cluster: ClusterOptions
-        @Argument var key: ByteArgument
+        @OptionGroup var redis: RedisDatabaseOption
+        @Argument(help: "The key.") var key: ByteArgument
         @Argument(help: "The bytes to append; - reads them from standard input.") var value: ByteArgument
 
         func run() async throws {
             let client = cluster.makeClient()
-            let (key, value) = (key.bytes, try value.orStandardInput())
+            let (key, value) = (redis.database.storedKey(key.bytes), try value.orStandardInput())
             let length = try await report { () throws(ClientError) in try await client.append(key, value) }
             try cluster.confirm("\(length)", ["length": length])
-        }
-    }
-
-    struct Delete: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(
-            commandName: "delete", abstract: "Delete a key; exit code 2 if it was absent.")
-        @OptionGroup var cluster: ClusterOptions
-        @Argument var key: ByteArgument
-
-        func run() async throws {
-            let client = cluster.makeClient()
-            let key = key.bytes
-            let existed = try await report { () throws(ClientError) in try await client.delete(key) }
-            try cluster.confirm(existed ? "OK" : nil, ["existed": existed])
-            if !existed { throw Exit.notFound }
         }
     }
 
@@ -128,12 +126,13 @@ package struct KvVerb: AsyncParsableCommand {
                 """
         )
         @OptionGroup var cluster: ClusterOptions
+        @OptionGroup var redis: RedisDatabaseOption
         @Option(help: "Expect this version, as printed by `kv get -w json`.")
         var ifVersion: UInt64?
         @Flag(help: "Expect that the key is absent.") var absent = false
         @Flag(help: "Delete the key instead of setting it.") var remove = false
-        @Argument var key: ByteArgument
-        @Argument var values: [ByteArgument] = []
+        @Argument(help: "The key.") var key: ByteArgument
+        @Argument(help: "The expected value, then the new value.") var values: [ByteArgument] = []
 
         func validate() throws {
             if absent, ifVersion != nil { throw ValidationError("Give --absent or --if-version, not both.") }
@@ -145,7 +144,7 @@ package struct KvVerb: AsyncParsableCommand {
 
         func run() async throws {
             let client = cluster.makeClient()
-            let key = key.bytes
+            let key = redis.database.storedKey(key.bytes)
             let expected = absent ? nil : values.first?.bytes
             let value = remove ? nil : values.last?.bytes
             let succeeded = try await report { () throws(ClientError) in
@@ -153,14 +152,16 @@ package struct KvVerb: AsyncParsableCommand {
                 return try await client.compareAndSet(key, expected: expected, value: value)
             }
             try cluster.confirm(succeeded ? "OK" : nil, ["succeeded": succeeded])
-            if !succeeded { throw Exit.notFound }
+            guard !succeeded else { return }
+            await cluster.suggestRedisDatabase(for: key, missedIn: redis.database, client)
+            throw Exit.notFound
         }
     }
 }
 
 extension ClusterOptions {
-    /// Says what a write came to: a line for people, if there is one, or JSON.
-    fileprivate func confirm(_ line: String?, _ object: [String: some Encodable]) throws {
+    /// Prints the result of a write, as a line or as JSON.
+    func confirm(_ line: String?, _ object: [String: some Encodable]) throws {
         if format == .json { try confirmJSON(object) } else if let line { try StandardOutput.confirm(line) }
     }
 }

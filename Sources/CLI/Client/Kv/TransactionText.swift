@@ -1,4 +1,5 @@
 internal import FlotillaCommandSupport
+package import FlotillaDataModel
 package import Keyspace
 
 /// What standard input of `kv txn` asks for: conditions and steps, one a line.
@@ -18,7 +19,7 @@ package struct TransactionText {
         keep-for DURATION KEY, keep KEY, list PREFIX, delete-all PREFIX, delete-range FIRST END
         """
 
-    package init(_ text: [UInt8], isQuoted: Bool = false) throws(Mistake) {
+    package init(_ text: [UInt8], isQuoted: Bool = false, database: RedisDatabase = .keyspace) throws(Mistake) {
         var splitter = LineSplitter(bytesMax: Limits.requestBytesMax)
         splitter.take(text)
         var number = 0
@@ -27,7 +28,7 @@ package struct TransactionText {
             guard case .whole(let bytes) = line else {
                 throw Mistake(sentence: "line \(number) exceeds the maximum key and value size")
             }
-            guard var input = InputLine(bytes, isQuoted: isQuoted) else { continue }
+            guard var input = InputLine(bytes, isQuoted: isQuoted, database: database) else { continue }
             let item: Item
             do throws(InputLine.Failure) { item = try input.parse(Self.parse) } catch {
                 throw Mistake(
@@ -37,6 +38,7 @@ package struct TransactionText {
             case .condition(let condition): transaction.guards.append(condition)
             case .step(let step):
                 if let listed = Self.listed(before: step, in: transaction) {
+                    let listed = String(decoding: TerminalText.escape(database.clientKey(listed)), as: UTF8.self)
                     throw Mistake(
                         sentence:
                             """
@@ -56,7 +58,7 @@ package struct TransactionText {
     }
 
     /// The prefix of a list that a step seems to empty.
-    private static func listed(before step: KeyStep, in transaction: KvTransaction) -> String? {
+    private static func listed(before step: KeyStep, in transaction: KvTransaction) -> [UInt8]? {
         switch step.action {
         case .deleteAll, .deleteRange: break
         default: return nil
@@ -65,7 +67,7 @@ package struct TransactionText {
             guard case .list = earlier.action else { return false }
             return earlier.key.starts(with: step.key) || step.key.starts(with: earlier.key)
         }
-        return list.map { String(decoding: TerminalText.escape($0.key), as: UTF8.self) }
+        return list?.key
     }
 
     private enum Item {

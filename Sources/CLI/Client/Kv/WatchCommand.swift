@@ -1,6 +1,8 @@
 import ArgumentParser
 import Client
 import FlotillaCommandSupport
+internal import FlotillaDataModel
+import FlotillaInspectCommands
 import Glibc
 internal import Keyspace
 import Synchronization
@@ -16,19 +18,18 @@ struct WatchCommand: AsyncParsableCommand {
             A running watch resumes after an outage of any length. With --timeout, it exits 69 after an outage of that \
             length instead.
 
-            In standalone Redis mode, the Redis key city is stored as {db0}city.
-
             Example:
               flotilla kv watch --prefix services/ --initial -w json
             """)
 
     @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var redis: RedisDatabaseOption
     @Option(help: "Watch all keys with this prefix, which may be empty.") var prefix: ByteArgument?
     @Option(help: ArgumentHelp("Resume after the line that had this token.", valueName: "token")) var from: String?
-    @Flag(help: "Print the current keys first. With --from, the token decides.") var initial: Bool = false
-    @Flag(help: "Also print lines of the type progress, which keep an idle watch's token fresh.") var progress: Bool =
+    @Flag(help: "Print the current keys first. Ignored with --from.") var initial: Bool = false
+    @Flag(help: "Also print progress lines, which give an idle watch a recent token.") var progress: Bool =
         false
-    @Argument var key: ByteArgument?
+    @Argument(help: "The key to watch.") var key: ByteArgument?
 
     func validate() throws {
         if (key == nil) == (prefix == nil) { throw ValidationError("Give either a key or --prefix.") }
@@ -36,7 +37,12 @@ struct WatchCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let (client, target) = (cluster.makeClient(), WatchTarget((key ?? prefix)?.bytes ?? [], isPrefix: key == nil))
+        let (client, name) = (cluster.makeClient(), (key ?? prefix)?.bytes ?? [])
+        let target = WatchTarget(redis.database.storedKey(name), isPrefix: key == nil)
+        let hint = Task {
+            await cluster.suggestRedisDatabase(for: name, isPrefix: key == nil, missedIn: redis.database, client)
+        }
+        defer { hint.cancel() }
         var (token, isCaughtUp) = (from.flatMap(WatchToken.init), false)
         let outage = OutageNotes()
         while true {
@@ -84,10 +90,10 @@ struct WatchCommand: AsyncParsableCommand {
         for (index, event) in update.events.enumerated() {
             if cluster.format == .json {
                 if index == update.events.count - 1 { token = update.token } else { token.advance(past: event) }
-                text += try jsonText(Self.object(event, token), isPretty: false).utf8
+                text += try jsonText(object(event, token), isPretty: false).utf8
             } else {
                 let fields = [
-                    Array(event.kind.rawValue.utf8), event.key,
+                    Array(event.kind.rawValue.utf8), redis.database.clientKey(event.key),
                     event.collection.map { Array("(\($0))".utf8) } ?? event.value,
                 ]
                 text += fields.prefix(event.kind == .put ? 3 : 2).map { isTerminal ? TerminalText.escape($0) : $0 }
@@ -107,10 +113,10 @@ struct WatchCommand: AsyncParsableCommand {
         try writeJSON(object, isPretty: false)
     }
 
-    private static func object(_ event: WatchEvent, _ token: WatchToken) -> JSONObject {
+    private func object(_ event: WatchEvent, _ token: WatchToken) -> JSONObject {
         var object = JSONObject()
         object.set("type", event.kind.rawValue)
-        object.setBytes("key", event.key)
+        object.setBytes("key", redis.database.clientKey(event.key))
         if event.kind == .put, event.collection == nil {
             object.setBytes("value", event.value)
         } else {

@@ -3,6 +3,8 @@ import Client
 import FlotillaAuth
 import FlotillaClientCommands
 import FlotillaCommandSupport
+import FlotillaDataModel
+import FlotillaInspectCommands
 
 struct RoleCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
@@ -10,8 +12,9 @@ struct RoleCommand: AsyncParsableCommand {
         discussion: """
             A role is a set of permissions. The roles admin, monitor, readonly and readwrite are built in.
 
-            Example:
+            Examples:
               flotilla role add shop --read-write orders/ --read prices/
+              flotilla role add cache --redis-db 0 --read-write session:
               flotilla user grant alice shop
             """,
         subcommands: [Add.self, Remove.self, List.self, GrantPermissions.self, Revoke.self])
@@ -29,7 +32,7 @@ struct RoleCommand: AsyncParsableCommand {
 
     struct Remove: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
-            commandName: "remove", abstract: "Delete a role, and take it from its users.")
+            commandName: "remove", abstract: "Delete a role, and revoke it from its users.")
 
         @Argument(help: "The role's name.") var name: String
         @OptionGroup var cluster: ClusterOptions
@@ -91,11 +94,21 @@ struct PermissionOptions: ParsableArguments {
     var readWrite: [String] = []
     @Flag(help: "Read node status and metrics, and open the dashboard.") var monitor: Bool = false
     @Flag(help: "Access all keys, and manage the cluster, its users and its backups.") var admin: Bool = false
+    @OptionGroup var redis: RedisDatabaseOption
+
+    func validate() throws {
+        if redis.database.isStandalone, admin || (read + write + readWrite).isEmpty {
+            throw ValidationError(
+                "--redis-db limits only --read, --write and --read-write; for a whole database, give --read-write ''.")
+        }
+    }
+
+    private func stored(_ prefix: String) -> [UInt8] { redis.database.storedKey(ArgumentText.bytes(of: prefix)) }
 
     var grants: Set<Grant> {
         Grant.set(
-            admin: admin, monitor: monitor, read: (read + readWrite).map { ArgumentText.bytes(of: $0) },
-            write: (write + readWrite).map { ArgumentText.bytes(of: $0) })
+            admin: admin, monitor: monitor, read: (read + readWrite).map(stored),
+            write: (write + readWrite).map(stored))
     }
 
     func atLeastOne() throws(ValidationError) -> Set<Grant> {

@@ -6,6 +6,7 @@ import FlotillaCommandSupport
 import FlotillaDataModel
 import FlotillaHost
 import FlotillaInspect
+import FlotillaInspectCommands
 import FlotillaPlacement
 import FlotillaRestoreCommands
 import FoundationEssentials
@@ -41,7 +42,7 @@ struct BackupRestoreCommand: AsyncParsableCommand {
     }
 
     @OptionGroup var place: BackupLocationArgument
-    @Option(help: "Restore only this database of the standalone Redis mode.") var redisDb: Int?
+    @OptionGroup var redis: RedisDatabaseOption
     @Option(help: "Restore only keys with this prefix (\\xNN escapes a byte).") var onlyPrefix: String?
     @Option(help: "Prefix to add to every key. A Redis key stays in its database.") var prefix: String?
     @Option(help: "How to treat existing keys: keep or overwrite.") var existing: ExistingKeys = .keep
@@ -51,7 +52,6 @@ struct BackupRestoreCommand: AsyncParsableCommand {
     @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
-        if let redisDb { try require("--redis-db", redisDb, in: 0...RedisDatabase.standalone.count - 1) }
         if let rate { try require("--rate", rate, in: 0.1...1e9, "keys per second") }
         // An empty shell variable must not select every key.
         if onlyPrefix == "" || prefix == "" { throw ValidationError("--only-prefix and --prefix cannot be empty.") }
@@ -59,8 +59,7 @@ struct BackupRestoreCommand: AsyncParsableCommand {
 
     private var selection: BackupTask.KeyRestore {
         var selection = BackupTask.KeyRestore()
-        let database = redisDb.map { RedisDatabase.standalone[$0] } ?? .keyspace
-        selection.onlyPrefix = database.storedKey(BytesText.parse(ArgumentText.bytes(of: onlyPrefix ?? "")))
+        selection.onlyPrefix = redis.database.storedKey(BytesText.parse(ArgumentText.bytes(of: onlyPrefix ?? "")))
         selection.prefix = BytesText.parse(ArgumentText.bytes(of: prefix ?? ""))
         (selection.overwrites, selection.isDryRun, selection.rate) = (existing == .overwrite, dryRun, rate)
         return selection
@@ -96,8 +95,8 @@ struct BackupRestoreCommand: AsyncParsableCommand {
     private func noMatch(in location: BackupLocation, _ registry: HostRegistry?) -> BackupError {
         var text = "\(location) has no key"
         if let onlyPrefix { text += " with the prefix \"\(TerminalText.line(onlyPrefix))\"" }
-        if let redisDb { text += " in Redis database \(redisDb)" }
-        let mayMeanRedis = redisDb == nil && registry?.settings.redisMode == .standalone
+        if redis.database.isStandalone { text += " in Redis database \(redis.database.number)" }
+        let mayMeanRedis = !redis.database.isStandalone && registry?.settings.redisMode == .standalone
         return BackupError(
             "\(text); \(mayMeanRedis ? "add --redis-db N for Redis keys, or " : "")name an earlier backup from "
                 + "`flotilla backup list`")

@@ -2,6 +2,8 @@ import ArgumentParser
 import Client
 import FlotillaClientCommands
 import FlotillaCommandSupport
+import FlotillaDataModel
+import FlotillaInspectCommands
 import FoundationEssentials
 import Glibc
 
@@ -22,10 +24,12 @@ struct LockCommand: AsyncParsableCommand {
             """)
 
     @OptionGroup var cluster: ClusterOptions
-    @Option(help: "How long the lock outlives a dead holder, from 1s to 24h (default: 15s).") var ttl: GoDuration?
+    @OptionGroup var redis: RedisDatabaseOption
+    @Option(help: "Release the lock this long after its holder dies, from 1s to 24h (default: 15s).") var ttl:
+        GoDuration?
     @Option(help: "Wait at most this long for another holder, such as 0s or 5m (default: no limit).") var wait:
         GoDuration?
-    @Option(help: "Hold the lock this long for descendants that outlive the command (default: 30s).") var linger:
+    @Option(help: "After the command exits, wait this long for its child processes (default: 30s).") var linger:
         GoDuration?
     @Argument(help: "The key that holds the lock.") var name: ByteArgument
     @Argument(parsing: .postTerminator, help: "The command and its arguments, after --.") var command: [String] = []
@@ -59,7 +63,8 @@ struct LockCommand: AsyncParsableCommand {
     }
 
     private func acquire(_ client: FlotillaClient) async throws -> FlotillaLock? {
-        let (key, ttl, label) = (name.bytes, lifetime, "\(ProcessInfo.processInfo.hostName) pid \(getpid())")
+        let key = redis.database.storedKey(name.bytes)
+        let (ttl, label) = (lifetime, "\(ProcessInfo.processInfo.hostName) pid \(getpid())")
         if let lock = try await client.tryLock(key: key, ttl: ttl, label: label) { return lock }
         if let wait, wait.value <= .zero { return nil }
         note("flotilla: waiting for the lock")

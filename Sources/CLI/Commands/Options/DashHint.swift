@@ -2,12 +2,13 @@
 package enum DashHint {
     private static let operands = [
         "get": "KEY", "put": "KEY VALUE", "append": "KEY VALUE", "delete": "KEY", "cas": "KEY EXPECTED VALUE",
+        "del": "KEY",
     ]
     private static let takeValues: Set = [
         "--endpoints", "--write-out", "-w", "--timeout", "--certs-dir", "--tls-ca", "--tls-cert", "--tls-key", "--user",
-        "--password-file",
+        "--password-file", "--redis-db", "--prefix",
     ]
-    private static let flags: Set = ["--absent", "--remove", "--help", "-h", "--version"]
+    private static let flags: Set = ["--absent", "--remove", "--yes", "--help", "-h", "--version"]
 
     /// - Parameter words: the program's arguments, which it couldn't read.
     /// - Returns: `nil` where none of them looks like such a key or value.

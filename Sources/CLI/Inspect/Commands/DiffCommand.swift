@@ -1,6 +1,7 @@
 public import ArgumentParser
 internal import FlotillaBackup
 internal import FlotillaCommandSupport
+internal import FlotillaDataModel
 internal import FlotillaInspect
 
 /// `flotilla snapshot diff`.
@@ -18,6 +19,7 @@ public struct DiffCommand: ReadingCommand {
     var a: String
     @Argument(help: "The store to compare it with.", transform: LocalArchive.argument) var b: String
     @OptionGroup var selected: SelectionOptions
+    @OptionGroup var redis: RedisDatabaseOption
     @Option(help: "Maximum number of differing keys to list; all are counted.") var limit = 100
     @OptionGroup var hex: HexOption
     @OptionGroup var format: FormatOption
@@ -27,7 +29,7 @@ public struct DiffCommand: ReadingCommand {
 
     public func validate() throws {
         try require("--limit", limit, atLeast: 0)
-        _ = try selected.selection(hex)
+        _ = try selected.selection(hex, in: redis.database)
     }
 
     public func run() throws { try supervise() }
@@ -42,13 +44,15 @@ public struct DiffCommand: ReadingCommand {
     }
 
     func read(_ worker: Worker) throws {
-        let selection = try selected.selection(hex)
+        let selection = try selected.selection(hex, in: redis.database)
         let storeA = try worker.open(a)
         let storeB = try worker.open(b)
         worker.expect(bytes: storeA.bytesEstimate + storeB.bytesEstimate)
         var listed: [Difference] = []
         let report = try DiffReport.read(storeA, storeB, selection, worker.progress) { difference in
-            if listed.count < limit { listed.append(difference) }
+            guard listed.count < limit else { return }
+            listed.append(difference)
+            listed[listed.count - 1].key = redis.database.clientKey(difference.key)
         }
         if format.isJSON {
             try worker.output.write(

@@ -13,34 +13,34 @@ public struct DumpCommand: ReadingCommand {
         commandName: "dump", abstract: "Export all records as JSON Lines, CSV or Redis commands.",
         discussion: """
             json: one object per line. csv: key, value, shard, type, endMs and encoding, with special bytes as \\xNN. \
-            `kv import` reads both. resp: commands for `redis-cli --pipe`. All formats include expiry times.
+            `kv import` reads both. resp: commands for `redis-cli --pipe`. All formats include expiry times. With \
+            --redis-db, the commands select each key's database; --redis-db all needs --format resp.
 
-            Example: flotilla snapshot dump monday --format resp --standalone | redis-cli --pipe
+            Example: flotilla snapshot dump monday --format resp --redis-db all | redis-cli --pipe
             """)
 
     @OptionGroup var place: PathArgument
     @Option(help: "json, csv or resp.") var format: DumpFormat = .json
     @Flag(help: "Also export quarantined shards, whose keys may be missing or wrong.") var acceptDamage: Bool = false
-    @Flag(help: "With --format resp, write the stored key {dbN}city as city in database N, and skip other keys.")
-    var standalone: Bool = false
     @OptionGroup var selected: SelectionOptions
+    @OptionGroup var redis: RedisDatabasesOption
     @OptionGroup var hex: HexOption
     @OptionGroup var limits: ReadingLimits
 
     public init() {}
 
     public func validate() throws {
-        _ = try selected.selection(hex)
-        guard !standalone || format == .resp else {
+        _ = try selected.selection(hex, in: redis.database)
+        guard !redis.isAll || format == .resp else {
             throw ValidationError(
-                "--standalone needs --format resp. JSON and CSV keep the stored names, which `kv import` expects.")
+                "--redis-db all needs --format resp; for JSON and CSV, give one database, or omit it to dump all keys.")
         }
     }
 
     public func run() throws { try supervise() }
 
     func read(_ worker: Worker) throws {
-        let selection = try selected.selection(hex)
+        let selection = try selected.selection(hex, in: redis.database)
         let store = try worker.open(place.path)
         for group in try store.groups(selection.gid) where !acceptDamage {
             guard let quarantine = try group.quarantine(), quarantine.affects(selection.shard) else { continue }
@@ -48,7 +48,7 @@ public struct DumpCommand: ReadingCommand {
                 for: store.path, remedy: "use another replica, choose an intact --shard, or give --accept-damage")
         }
         let shards: [UserShard] = try worker.shards(of: store, selection)
-        var databases = DatabaseSelector(isStandalone: standalone)
+        var databases = DatabaseSelector(isStandalone: redis.isGiven, writesSelect: format == .resp)
         try worker.output.write(recordFormat.header)
         for shard in shards {
             var writer = RecordWriter(recordFormat, shard: shard.shard)

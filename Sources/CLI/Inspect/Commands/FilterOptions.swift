@@ -17,11 +17,11 @@ struct FilterOptions: ParsableArguments {
 
     @Option(help: "Only keys of these types, separated by commas: \(typeNames).") var type: String?
     @Option(help: "Only keys that match this glob pattern, as in Redis's KEYS.") var pattern: String?
-    @Option(help: "First key (\\xNN escapes a byte).") var start: String?
-    @Option(help: "Exclusive upper bound (\\xNN escapes a byte).") var end: String?
+    @Option(help: "Start at this key (\\xNN escapes a byte).") var start: String?
+    @Option(help: "Stop before this key (\\xNN escapes a byte).") var end: String?
     @Flag var expiry: Expiry?
 
-    func filter(_ selected: SelectionOptions, _ hex: HexOption) throws -> KeyFilter {
+    func filter(_ selected: SelectionOptions, _ hex: HexOption, in database: RedisDatabase) throws -> KeyFilter {
         let names = type.map { commaList($0.lowercased()) } ?? []
         let types = names.compactMap(ValueType.init(name:))
         guard types.count == names.count, types.isEmpty == (type == nil) else {
@@ -33,18 +33,19 @@ struct FilterOptions: ParsableArguments {
         guard end.isEmpty || !end.lexicographicallyPrecedes(start) else {
             throw ValidationError("--end comes before --start; swap them.")
         }
+        let range = database.storedRange(start: start, end: end)
         return KeyFilter(
-            prefix: try selected.selection(hex).prefix, start: start, end: end, types: types,
-            pattern: pattern.map(Glob.init), hasTTL: expiry.map { $0 == .withTtl })
+            prefix: try selected.selection(hex, in: database).prefix, start: range.start, end: range.end, types: types,
+            pattern: pattern.map { Glob(database.storedKey($0)) }, hasTTL: expiry.map { $0 == .withTtl })
     }
 }
 
 /// How keys are split into prefixes.
 struct PrefixOptions: ParsableArguments {
-    @Option(help: "Each of these ASCII characters ends a prefix (\\xNN escapes a byte).")
+    @Option(help: "Split keys into prefixes at these ASCII characters (\\xNN escapes a byte).")
     var separators: String = BytesText.escaped(PrefixUsage.Options().separators)
-    @Option(help: "Levels of prefixes, 1 to 8.") var depth: Int = PrefixUsage.Options().depth
-    @Flag(inversion: .prefixedNo, help: "Show numbers, UUIDs and hashes in keys as * (default: except in JSON).")
+    @Option(help: "Number of prefix levels to show, 1 to 8.") var depth: Int = PrefixUsage.Options().depth
+    @Flag(inversion: .prefixedNo, help: "Show numbers, UUIDs and hashes in keys as * (default: on, but off for JSON).")
     var foldIds: Bool?
 
     var options: PrefixUsage.Options {

@@ -1,5 +1,6 @@
 public import ArgumentParser
 internal import FlotillaCommandSupport
+internal import FlotillaDataModel
 internal import FlotillaInspect
 
 /// `flotilla snapshot histogram`.
@@ -9,6 +10,7 @@ public struct HistogramCommand: ReadingCommand {
 
     @OptionGroup var place: PathArgument
     @OptionGroup var selected: SelectionOptions
+    @OptionGroup var redis: RedisDatabaseOption
     @OptionGroup var filtered: FilterOptions
     @OptionGroup var hex: HexOption
     @OptionGroup var format: FormatOption
@@ -20,15 +22,16 @@ public struct HistogramCommand: ReadingCommand {
     }
 
     public init() {}
-    public func validate() throws { _ = try filtered.filter(selected, hex) }
+    public func validate() throws { _ = try filtered.filter(selected, hex, in: redis.database) }
     public func run() throws { try supervise() }
 
     func read(_ worker: Worker) throws {
-        let selection = try selected.selection(hex)
+        let selection = try selected.selection(hex, in: redis.database)
         let store = try worker.open(place.path)
         var report = Report()
         for shard in try worker.shards(of: store, selection) {
-            try shard.scanSizes(filtered.filter(selected, hex), worker.progress) { key, _, valueBytes in
+            try shard.scanSizes(filtered.filter(selected, hex, in: redis.database), worker.progress) {
+                key, _, valueBytes in
                 report.keys.add(key.count)
                 report.values.add(valueBytes)
                 return true

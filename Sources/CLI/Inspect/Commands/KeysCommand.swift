@@ -18,21 +18,25 @@ public struct KeysCommand: ReadingCommand {
     @Flag(help: "Also print the type, and the bytes of key, value and elements.") var size: Bool = false
     @Flag(help: "Also print the TTL in seconds at the time of the snapshot; -1 for none.") var ttl: Bool = false
     var limits: ReadingLimits { options.limits }
+    private var database: RedisDatabase { options.redis.database }
 
     public init() {}
     public func run() throws { try supervise() }
 
     func read(_ worker: Worker) throws {
-        let filter = try options.filtered.filter(options.selected, options.hex)
+        let filter = try options.filtered.filter(options.selected, options.hex, in: database)
         let store = try worker.open(options.place.path)
         var left = options.limit ?? .max
         var failure: (any Error)?
-        for shard in try worker.shards(of: store, options.selected.selection(options.hex)) where left > 0 {
+        for shard in try worker.shards(of: store, options.selected.selection(options.hex, in: database)) where left > 0
+        {
             let line = Line(
                 hex: options.hex, isJSON: options.format.isJSON, shard: shard,
                 time: ttl ? try store.time(of: shard) : nil)
             func write(_ key: UnsafeRawBufferPointer, _ record: UserRecord, _ bytes: Int?) -> Bool {
-                do { try worker.output.write { line.append(key, record, bytes, to: &$0) } } catch { failure = error }
+                do { try worker.output.write { line.append(database.clientKey(key), record, bytes, to: &$0) } } catch {
+                    failure = error
+                }
                 left -= 1
                 return left > 0 && failure == nil
             }
@@ -43,7 +47,7 @@ public struct KeysCommand: ReadingCommand {
             }
             if let failure { throw failure }
         }
-        if left == options.limit ?? .max { worker.suggestDatabasePrefix(in: store) }
+        if left == options.limit ?? .max { worker.suggestDatabase(in: store, selected: database) }
     }
 
     private struct Line {

@@ -6,13 +6,13 @@ internal import Keyspace
 /// `flotilla snapshot log`.
 public struct LogCommand: ReadingCommand {
     public static let configuration = CommandConfiguration(
-        commandName: "log", abstract: "Show the entries of a group's log, decoded.",
+        commandName: "log", abstract: "Show the decoded entries of a group's Raft log.",
         discussion: "Requires a stopped node's directory. Snapshots and backups contain no log.")
 
     @OptionGroup var place: PathArgument
-    @Option(help: "The first index.") var from: UInt64 = 0
-    @Option(help: "The last index.") var to: UInt64 = .max
-    @Option(help: "The group, where the node hosts several.") var group: GroupID?
+    @Option(help: "Start at this log index.") var from: UInt64 = 0
+    @Option(help: "Stop after this log index (default: the end of the log).") var to: UInt64?
+    @Option(help: "The group, if the directory holds several.") var group: GroupID?
     @OptionGroup var hex: HexOption
     @OptionGroup var format: FormatOption
     @OptionGroup var limits: ReadingLimits
@@ -20,7 +20,7 @@ public struct LogCommand: ReadingCommand {
     public init() {}
 
     public func validate() throws {
-        guard from <= to else { throw ValidationError("--from \(from) is greater than --to \(to).") }
+        if let to, from > to { throw ValidationError("--from \(from) is greater than --to \(to).") }
     }
 
     public func run() throws { try supervise() }
@@ -35,7 +35,7 @@ public struct LogCommand: ReadingCommand {
         guard let group = groups.first else { throw Failure("\(place.path) holds no group") }
         var isFirst = true
         var failure: (any Error)?
-        try EntryReport.scan(group, from: from, through: to, worker.progress) { entry in
+        try EntryReport.scan(group, from: from, through: to ?? .max, worker.progress) { entry in
             do {
                 if isFirst, !format.isJSON { try worker.output.write("INDEX\tTERM\tSTAMP\tACTION\tWHAT\n") }
                 isFirst = false
@@ -45,7 +45,7 @@ public struct LogCommand: ReadingCommand {
         }
         if let failure { throw failure }
         if isFirst {
-            let end = to == .max ? "on" : "to \(to)"
+            let end = to.map { "to \($0)" } ?? "on"
             worker.note("flotilla: the log of \(group.title) has no entry from \(from) \(end)")
         }
     }

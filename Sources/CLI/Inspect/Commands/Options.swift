@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import FlotillaBackup
 internal import FlotillaCommandSupport
+internal import FlotillaDataModel
 internal import FlotillaInspect
 internal import Keyspace
 
@@ -17,9 +18,9 @@ struct SelectionOptions: ParsableArguments {
     @Option(help: "Only this shard.") var shard: ShardID?
     @Option(help: "Only this group.") var group: GroupID?
 
-    func selection(_ hex: HexOption) throws -> RecordSelection {
+    func selection(_ hex: HexOption, in database: RedisDatabase) throws -> RecordSelection {
         var selection = RecordSelection()
-        selection.prefix = try prefix.map { try hex.parse($0, "--prefix") } ?? []
+        selection.prefix = database.storedKey(try hex.parse(prefix ?? "", "--prefix"))
         selection.shard = shard
         selection.gid = group
         return selection

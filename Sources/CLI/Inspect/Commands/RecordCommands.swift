@@ -8,6 +8,7 @@ internal import Keyspace
 struct RecordOptions: ParsableArguments {
     @OptionGroup var place: PathArgument
     @OptionGroup var selected: SelectionOptions
+    @OptionGroup var redis: RedisDatabaseOption
     @OptionGroup var filtered: FilterOptions
     @Option(help: "Maximum number of keys, at least 1 (default: all).") var limit: Int?
     @OptionGroup var hex: HexOption
@@ -16,7 +17,7 @@ struct RecordOptions: ParsableArguments {
 
     func validate() throws {
         if let limit { try require("--limit", limit, atLeast: 1) }
-        _ = try filtered.filter(selected, hex)
+        _ = try filtered.filter(selected, hex, in: redis.database)
     }
 }
 
@@ -28,17 +29,19 @@ public struct ScanCommand: ReadingCommand {
 
     @OptionGroup var options: RecordOptions
     var limits: ReadingLimits { options.limits }
+    private var database: RedisDatabase { options.redis.database }
 
     public init() {}
     public func run() throws { try supervise() }
 
     func read(_ worker: Worker) throws {
         let (hex, isJSON) = (options.hex, options.format.isJSON)
-        let filter = try options.filtered.filter(options.selected, hex)
+        let filter = try options.filtered.filter(options.selected, hex, in: database)
         let store = try worker.open(options.place.path)
         var left = options.limit ?? .max
-        for shard in try worker.shards(of: store, options.selected.selection(hex)) where left > 0 {
-            try shard.show(filter, worker) { key, record, buffer in
+        for shard in try worker.shards(of: store, options.selected.selection(hex, in: database)) where left > 0 {
+            try shard.show(filter, worker) { stored, record, buffer in
+                let key = database.clientKey(stored)
                 if isJSON {
                     buffer += "{\"group\":\(shard.group.gid),".utf8
                     JSONText.append("key", key, to: &buffer)
@@ -55,12 +58,12 @@ public struct ScanCommand: ReadingCommand {
                 left -= 1
                 return left > 0
             } collection: { collection in
-                try collection.show(in: shard, worker, hex: hex, isJSON: isJSON, withKey: true)
+                try collection.show(in: shard, worker, hex: hex, isJSON: isJSON, withKey: true, database)
                 left -= 1
                 return left > 0
             }
         }
-        if left == options.limit ?? .max { worker.suggestDatabasePrefix(in: store) }
+        if left == options.limit ?? .max { worker.suggestDatabase(in: store, selected: database) }
     }
 }
 
@@ -91,7 +94,10 @@ extension UserShard {
 
 extension StoredCollection {
     /// Prints a line per page in JSON, and otherwise a line per item with tabs between its strings.
-    fileprivate func show(in shard: UserShard, _ worker: Worker, hex: HexOption, isJSON: Bool, withKey: Bool) throws {
+    fileprivate func show(
+        in shard: UserShard, _ worker: Worker, hex: HexOption, isJSON: Bool, withKey: Bool, _ database: RedisDatabase
+    ) throws {
+        let key = database.clientKey(self.key)
         try forEachPage(worker.progress) { page, isFirst in
             try worker.output.write { buffer in
                 if isJSON {
@@ -117,6 +123,7 @@ public struct GetCommand: ReadingCommand {
     @OptionGroup var place: PathArgument
     @Argument(help: "The key (\\xNN escapes a byte).") var key: String
     @Option(help: "Only this group.") var group: GroupID?
+    @OptionGroup var redis: RedisDatabaseOption
     @OptionGroup var hex: HexOption
     @OptionGroup var format: FormatOption
     @OptionGroup var limits: ReadingLimits
@@ -127,16 +134,18 @@ public struct GetCommand: ReadingCommand {
 
     func read(_ worker: Worker) throws {
         let bytes = try hex.parse(key, "KEY")
+        let stored = redis.database.storedKey(bytes)
         var selection = RecordSelection()
         selection.gid = group
         let store = try worker.open(place.path)
-        guard let (shard, record) = try store.get(bytes, selection) else {
+        guard let (shard, record) = try store.get(stored, selection) else {
             worker.note("flotilla: \(place.path) holds no key \(hex.text(bytes))")
-            worker.suggestDatabasePrefix(in: store)
+            worker.suggestDatabase(in: store, selected: redis.database)
             throw Exit.notFound
         }
-        if let collection = try shard.collection(bytes) {
-            return try collection.show(in: shard, worker, hex: hex, isJSON: format.isJSON, withKey: false)
+        if let collection = try shard.collection(stored) {
+            return try collection.show(
+                in: shard, worker, hex: hex, isJSON: format.isJSON, withKey: false, redis.database)
         }
         let value = record.value
         try worker.output.write { buffer in

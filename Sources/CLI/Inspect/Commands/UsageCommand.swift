@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import Engines
 internal import FlotillaBackup
 internal import FlotillaCommandSupport
+internal import FlotillaDataModel
 internal import FlotillaInspect
 internal import Keyspace
 
@@ -26,6 +27,7 @@ struct UsageCommand: ReadingCommand {
     @Option(help: "Maximum number of prefixes below each prefix, 1 to 10000.") var top: Int = PrefixUsage.Options().top
     @Option(help: "Sort by bytes or keys.") var sort: Order = .bytes
     @OptionGroup var selected: SelectionOptions
+    @OptionGroup var redis: RedisDatabaseOption
     @OptionGroup var filtered: FilterOptions
     @OptionGroup var hex: HexOption
     @OptionGroup var format: FormatOption
@@ -33,15 +35,18 @@ struct UsageCommand: ReadingCommand {
 
     func validate() throws {
         try require("--top", top, in: 1...10_000)
-        _ = try filtered.filter(selected, hex)
+        _ = try filtered.filter(selected, hex, in: redis.database)
     }
 
     func run() throws { try supervise() }
 
     func read(_ worker: Worker) throws {
-        let (selection, filter) = try (selected.selection(hex), filtered.filter(selected, hex))
+        let (selection, filter) = try (
+            selected.selection(hex, in: redis.database), filtered.filter(selected, hex, in: redis.database)
+        )
         var options = levels.options
-        (options.prefix, options.top, options.order) = (selection.prefix, top, sort == .bytes ? .bytes : .keys)
+        options.prefix = redis.database.clientKey(selection.prefix)
+        (options.top, options.order) = (top, sort == .bytes ? .bytes : .keys)
         // Programs expect literal prefixes.
         options.foldsIDs = levels.foldIds ?? !format.isJSON
         let stores = try [place.path, since].compactMap { try $0.map(worker.open) }
@@ -49,15 +54,24 @@ struct UsageCommand: ReadingCommand {
         worker.expect(bytes: stores.reduce(0) { $0 + $1.bytesEstimate })
         if stores.count == 2 { try warnIfIncomparable(stores[0], stores[1], selection, worker) }
         let sources = try stores.map {
-            PrefixUsage.source(try worker.shards(of: $0, selection), filter, worker.progress)
+            source(try worker.shards(of: $0, selection), filter, worker.progress)
         }
         let usage = try PrefixUsage.read(sources[0], since: sources.dropFirst().first, options)
         if usage.usage == .zero, selection.prefix.contains(UInt8(ascii: "*")) {
             worker.note("flotilla: nothing matches; --prefix is literal, so give a row with * to --pattern")
         } else if usage.usage == .zero {
-            worker.suggestDatabasePrefix(in: stores[0])
+            worker.suggestDatabase(in: stores[0], selected: redis.database)
         }
         try worker.output.write(format.isJSON ? JSONText.pretty(usage) : usage.table(by: options.order, hex).text)
+    }
+
+    /// Names keys as the database's clients do. The sizes are those of the stored keys.
+    private func source(_ shards: [UserShard], _ filter: KeyFilter, _ progress: ReadProgress) -> PrefixUsage.Source {
+        let (stored, database) = (PrefixUsage.source(shards, filter, progress), redis.database)
+        func read(_ visit: (UnsafeRawBufferPointer, Int) -> Void) throws(EngineError) {
+            try stored { visit(database.clientKey($0), $1) }
+        }
+        return read
     }
 
     private func warnIfIncomparable(

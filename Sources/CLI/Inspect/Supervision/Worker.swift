@@ -123,16 +123,11 @@ final class Worker {
     }
 
     /// For an empty result: Redis clients do not see the prefix of a standalone database.
-    func suggestDatabasePrefix(in store: InspectedStore) {
-        var database: RedisDatabase?
-        for shard in (try? store.userShards()) ?? [] where database == nil {
-            try? shard.scan(prefix: Array("{db".utf8), progress) { key, _ in
-                database = RedisDatabase.holding(key)
-                return false
-            }
+    func suggestDatabase(in store: InspectedStore, selected: RedisDatabase) {
+        guard !selected.isStandalone, let database = store.redisDatabase(ofKeysWith: Array("{db".utf8), progress) else {
+            return
         }
-        guard let prefix = database.map({ BytesText.escaped($0.prefix) }) else { return }
-        note("flotilla: nothing matches; standalone Redis keys begin with their database, as in '\(prefix)user:1'")
+        note("flotilla: nothing matches, but there are Redis keys; to read them, add --redis-db \(database.number)")
     }
 
     /// The shards of a store that a user asks for; a note if it lacks the one.

@@ -1,23 +1,26 @@
 internal import FlotillaDataModel
 
-/// Maps stored keys to the databases of standalone Redis mode, for a RESP dump.
+/// Maps stored keys to the databases of standalone Redis mode, for a dump.
 package struct DatabaseSelector {
     private let isStandalone: Bool
+    private let writesSelect: Bool
     private var selected: Int?
     private var skippedKeys: Int = 0
     private var keepsPrefixes: Bool = false
 
     /// - Parameter isStandalone: if false, keys keep their stored names.
-    package init(isStandalone: Bool) { self.isStandalone = isStandalone }
+    package init(isStandalone: Bool, writesSelect: Bool = true) {
+        (self.isStandalone, self.writesSelect) = (isStandalone, writesSelect)
+    }
 
     /// A note about the keys that a standalone server will not get under their Redis names.
     package var warning: String? {
         if keepsPrefixes {
-            return "keys keep their {dbN} prefix; give --standalone to load them into a standalone server"
+            return "keys keep their {dbN} prefix; give --redis-db all to load them into a standalone server"
         }
         guard skippedKeys > 0 else { return nil }
         return "skipped \(skippedKeys) \(skippedKeys == 1 ? "key" : "keys") without a {dbN} prefix; "
-            + "omit --standalone to dump all keys"
+            + "omit --redis-db to dump all keys"
     }
 
     /// Appends `SELECT` if the database changes. Returns the key's name in the dump, or `nil` to skip the key.
@@ -30,10 +33,10 @@ package struct DatabaseSelector {
             skippedKeys += 1
             return nil
         }
-        if selected != database.number {
+        if writesSelect, selected != database.number {
             selected = database.number
             output += "*2\r\n$6\r\nSELECT\r\n$\(String(database.number).utf8.count)\r\n\(database.number)\r\n".utf8
         }
-        return UnsafeRawBufferPointer(rebasing: key.dropFirst(database.prefix.count))
+        return database.clientKey(key)
     }
 }

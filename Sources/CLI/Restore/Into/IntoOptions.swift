@@ -1,17 +1,20 @@
 package import ArgumentParser
 internal import FlotillaBackup
 internal import FlotillaCommandSupport
+internal import FlotillaDataModel
 internal import FlotillaInspect
+internal import FlotillaInspectCommands
 internal import Keyspace
 
 extension ExistingKeys: ExpressibleByArgument {}
 
 /// `flotilla snapshot restore --into`: the keys go into a live cluster.
 package struct IntoOptions: ParsableArguments {
-    @Option(help: "The live cluster's controllers, HOST:PORT,…") package var into: String?
+    @Option(help: "The running cluster's addresses, HOST:PORT,…") package var into: String?
     @Option(help: "Prefix to add to every key (\\xNN escapes a byte).") var prefix: String?
     @Flag(help: "Restore keys under their original names.") var inPlace = false
     @Option(help: "Restore only keys with this prefix (\\xNN escapes a byte).") var onlyPrefix: String?
+    @OptionGroup var redis: RedisDatabaseOption
     @Option(help: "Restore only the shards that these groups own in the backup, GID,…", transform: Self.list)
     var onlyGroup: [[GroupID]] = []
     @Option(help: "Restore only these shards of the backup, SHARD,…", transform: Self.list)
@@ -43,6 +46,7 @@ package struct IntoOptions: ParsableArguments {
         if prefix != nil { return "--prefix" }
         if inPlace { return "--in-place" }
         if onlyPrefix != nil { return "--only-prefix" }
+        if redis.database.isStandalone { return "--redis-db" }
         if !onlyGroup.isEmpty { return "--only-group" }
         if !onlyShard.isEmpty { return "--only-shard" }
         if rate != nil { return "--rate" }
@@ -72,7 +76,8 @@ package struct IntoOptions: ParsableArguments {
         while path.count > 1, path.hasSuffix("/") { path.removeLast() }
         var request = IntoRequest(archive: path, progressPath: progress ?? "\(path).restore-progress")
         request.prefix = BytesText.parse(ArgumentText.bytes(of: prefix ?? ""))
-        request.onlyPrefix = BytesText.parse(ArgumentText.bytes(of: onlyPrefix ?? ""))
+        request.onlyPrefix = redis.database.storedKey(BytesText.parse(ArgumentText.bytes(of: onlyPrefix ?? "")))
+        request.database = redis.database
         if !onlyGroup.isEmpty { request.selection = .groups(Set(onlyGroup.joined())) }
         if !onlyShard.isEmpty { request.selection = .shards(Set(onlyShard.joined())) }
         request.existing = existing
@@ -86,6 +91,23 @@ package struct IntoOptions: ParsableArguments {
         if progress == nil, let name = archive.origin?.split(separator: "/").last {
             request.progressPath = "\(name).restore-progress"
         }
+        let warning = "--prefix hides the restored Redis keys from Redis clients; add --redis-db N to keep them visible"
+        try await withWarning(Self.hidesRedisKeys(request) ? warning : nil) {
+            try await run(request, from: archive, destination)
+        }
+    }
+
+    /// Whether the prefix would go before the `{dbN}` of a selected key. The restore itself reports a bad archive.
+    private static func hidesRedisKeys(_ request: IntoRequest) -> Bool {
+        guard !request.prefix.isEmpty, !request.database.isStandalone else { return false }
+        let tagStart = Array("{db".utf8)
+        let prefix = tagStart.starts(with: request.onlyPrefix) ? tagStart : request.onlyPrefix
+        guard prefix.starts(with: tagStart), let store = try? InspectedStore(request.archive) else { return false }
+        return store.redisDatabase(ofKeysWith: prefix, ReadProgress()) != nil
+    }
+
+    private func run(_ request: IntoRequest, from archive: LocalArchive, _ destination: any KeyDestination) async throws
+    {
         let start = ContinuousClock.now
         let summary: IntoSummary
         do throws(IntoError) {
@@ -106,6 +128,7 @@ package struct IntoOptions: ParsableArguments {
         let place = request.prefix.isEmpty ? "in place" : "under \"\(BytesText.escaped(request.prefix))\""
         var text = "\(request.archive): \(summary.keys) keys, \(humanBytes(summary.bytes)), are in cluster "
         text += "\(summary.clusterId) \(place)"
+        if request.database.isStandalone { text += " in Redis database \(request.database.number)" }
         if request.existing == .keep { text += "; \(summary.kept) of them already existed and kept their values" }
         if summary.expired > 0 { text += "; \(summary.expired) of them have expired" }
         return text + "; \(decimal(seconds, 1)) s\(summary.wasResumed ? " since it went on" : "")"

@@ -20,6 +20,8 @@ package struct IntoRequest: Sendable {
     package var existing = ExistingKeys.overwrite
     /// The prefix goes after the prefix of a key's Redis database. Such a restore has no progress file.
     package var keepsDatabases: Bool = false
+    /// The one Redis database that is restored. `onlyPrefix` begins with its prefix, and `prefix` goes after it.
+    var database: RedisDatabase = .keyspace
     /// Only looks up which keys exist.
     package var isDryRun: Bool = false
     /// Keys a second.
@@ -51,8 +53,13 @@ package struct IntoRequest: Sendable {
         self.saveInterval = saveInterval
     }
 
+    /// What all renamed keys begin with. Empty for a restore in place.
+    var storedPrefix: [UInt8] { prefix.isEmpty ? [] : database.storedKey(prefix) }
+
     func restoredKey(_ key: [UInt8]) -> [UInt8] {
-        guard keepsDatabases, let database = key.withUnsafeBytes(RedisDatabase.holding) else { return prefix + key }
+        guard keepsDatabases || database.isStandalone, let database = key.withUnsafeBytes(RedisDatabase.holding) else {
+            return prefix + key
+        }
         return database.storedKey(prefix + database.clientKey(key))
     }
 }
@@ -135,7 +142,7 @@ package struct IntoRun {
         let map = try await patiently { () async throws(DestinationError) in try await destination.shardMap() }
         let clusterID = BytesText.hex(map.clusterID)
         let job = IntoProgress.Job(
-            seal: keys.archive.seal, clusterID: clusterID, prefix: request.prefix, onlyPrefix: request.onlyPrefix,
+            seal: keys.archive.seal, clusterID: clusterID, prefix: request.storedPrefix, onlyPrefix: request.onlyPrefix,
             existing: request.existing, onlyShards: keys.selectedShards?.sorted())
         let path = request.progressPath ?? ""
         let found = try engine { () throws(EngineError) in path.isEmpty ? nil : try IntoProgress.load(path) }

@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import Client
 internal import FlotillaCommandSupport
 internal import FlotillaDataModel
+internal import FlotillaInspectCommands
 internal import Keyspace
 
 /// Runs `kv import --from`.
@@ -11,38 +12,56 @@ struct RedisImport {
 
     private let options: RedisImportOptions
     private let cluster: ClusterOptions
+    private let target: RedisDatabasesOption
     private let isDryRun: Bool
     private let source: RedisSource
     private let report: RedisImportReport
 
-    init(_ options: RedisImportOptions, into cluster: ClusterOptions, isDryRun: Bool) throws {
-        (self.options, self.cluster, self.isDryRun) = (options, cluster, isDryRun)
+    init(_ options: RedisImportOptions, into cluster: ClusterOptions, _ target: RedisDatabasesOption, isDryRun: Bool)
+        throws
+    {
+        (self.options, self.cluster, self.target, self.isDryRun) = (options, cluster, target, isDryRun)
         source = try options.source(timeout: cluster.deadline)
         report = RedisImportReport(format: cluster.format)
     }
 
     func run() async throws {
-        let counts: [RedisImportReport.Counts]
-        do { counts = try await runPasses() } catch let error as RedisSourceError {
+        do {
+            let owners = try await source.slotOwners()
+            let partitions = try await source.partitions(slotOwners: owners)
+            try check(partitions)
+            try await withWarning(warning(isFromCluster: !owners.isEmpty)) {
+                try summarize(await runPasses(over: partitions, owners: owners))
+            }
+        } catch let error as RedisSourceError {
             note("flotilla: \(error.message)")
             throw error.isUnavailable ? Exit.unavailable : Exit.failed
         }
+    }
+
+    private var needsCluster: Bool { !isDryRun || options.verify }
+
+    private func warning(isFromCluster: Bool) async -> String? {
+        guard !target.isGiven else { return nil }
+        let isStandalone = needsCluster ? await cluster.isStandaloneRedis() : nil
+        guard isStandalone ?? !isFromCluster else { return nil }
+        return "\(isStandalone == nil ? "in standalone mode, " : "")Redis clients will not see these keys; "
+            + "to import for them, add --redis-db all"
+    }
+
+    private func summarize(_ counts: [RedisImportReport.Counts]) throws {
         try report.summarize(counts[0], verified: options.verify ? counts.last : nil, isDryRun: isDryRun)
         if counts.contains(where: { $0.different > 0 }) { throw Exit.notFound }
         if counts.contains(where: { $0.skipped > 0 }) { throw Exit.failed }
     }
 
-    private func runPasses() async throws -> [RedisImportReport.Counts] {
-        let owners = try await source.slotOwners()
-        let partitions = try await source.partitions(slotOwners: owners)
-        try check(partitions)
+    private func runPasses(over partitions: [RedisSource.Partition], owners: [Int: Address]) async throws
+        -> [RedisImportReport.Counts]
+    {
         report.estimatedKeys = partitions.reduce(0) { $0 + UInt64($1.statistics["keys"] ?? 0) }
-        let client = isDryRun && !options.verify ? nil : cluster.makeClient()
+        let client = needsCluster ? cluster.makeClient() : nil
         if report.estimatedKeys == 0 {
             note("flotilla: warning: Redis reports no keys; check the URL and its database")
-        }
-        if !options.standalone, owners.isEmpty {
-            note("flotilla: without --standalone, clients in standalone Redis mode will not see these keys")
         }
         if !isDryRun, let client { await warnOfExistingKeys(in: client) }
         let passes = actions(with: client).enumerated().map { RedisImportPass($1, report: report, listsUnfit: $0 == 0) }
@@ -50,8 +69,8 @@ struct RedisImport {
             defer { report.clearProgress() }
             for pass in passes {
                 for partition in partitions {
-                    let target = options.standalone ? RedisDatabase.standalone[partition.database] : .keyspace
-                    let reader = DatabaseReader(try await source.connect(to: partition), target: target)
+                    let database = target.isAll ? RedisDatabase.standalone[partition.database] : target.database
+                    let reader = DatabaseReader(try await source.connect(to: partition), target: database)
                     try await pass.run(on: reader, database: partition.database)
                 }
             }
@@ -66,11 +85,9 @@ struct RedisImport {
     }
 
     private func warnOfExistingKeys(in client: FlotillaClient) async {
-        let (start, end) = options.standalone ? ("{db", "{dc") : ("", "")
+        let range = ScanRange(prefix: target.isAll ? Array("{db".utf8) : target.database.prefix)
         // The user may lack the permission to scan.
-        guard (try? await client.scan(start: start, end: end, limit: 1, keysOnly: true))?.isEmpty == false else {
-            return
-        }
+        guard (try? await client.hasKey(in: range)) == true else { return }
         note("flotilla: warning: the cluster already has keys; those that Redis lacks, such as drained queues, remain")
     }
 
@@ -83,11 +100,11 @@ struct RedisImport {
     private func check(_ partitions: [RedisSource.Partition]) throws(RedisSourceError) {
         let databases = Set(partitions.map { $0.database }).sorted()
         let remedy = "choose one with redis://HOST:PORT/DATABASE"
-        if !options.standalone, databases.count > 1 {
+        if !target.isAll, databases.count > 1 {
             let list = databases.map(String.init).joined(separator: ", ")
-            throw RedisSourceError("Redis has keys in the databases \(list); give --standalone, or \(remedy)")
+            throw RedisSourceError("Redis has keys in the databases \(list); give --redis-db all, or \(remedy)")
         }
-        if options.standalone, let last = databases.last, last >= RedisDatabase.standalone.count {
+        if target.isAll, let last = databases.last, last >= RedisDatabase.standalone.count {
             throw RedisSourceError(
                 "standalone mode has the databases 0 to \(RedisDatabase.standalone.count - 1), not \(last); "
                     + "move it with SWAPDB, or \(remedy)")

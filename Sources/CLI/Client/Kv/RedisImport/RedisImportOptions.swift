@@ -22,16 +22,14 @@ struct RedisImportOptions: ParsableArguments {
     var fromTlsCert: String?
     @Option(help: "Client key file for Redis.", transform: ArgumentText.path)
     var fromTlsKey: String?
-    @Flag(help: "Store database N under {dbN}, for nodes with --resp-standalone.")
-    var standalone: Bool = false
     @Flag(help: "Afterwards, compare every Redis key with its copy. With --dry-run, only compare.")
     var verify: Bool = false
 
     private var hasTLSFiles: Bool { [fromTlsCa, fromTlsCert, fromTlsKey].contains { $0 != nil } }
 
     func validate() throws {
-        if from == nil, standalone || verify || hasTLSFiles || fromUser != nil || fromPasswordFile != nil {
-            throw ValidationError("--standalone, --verify and the --from-… options need --from redis://HOST:PORT.")
+        if from == nil, verify || hasTLSFiles || fromUser != nil || fromPasswordFile != nil {
+            throw ValidationError("--verify and the --from-… options need --from redis://HOST:PORT.")
         }
         guard (fromTlsCert == nil) == (fromTlsKey == nil) else {
             throw ValidationError("Give both --from-tls-cert and --from-tls-key.")

@@ -1,5 +1,5 @@
 internal import Bytes
-internal import FlotillaDataModel
+package import FlotillaDataModel
 internal import FlotillaInspect
 internal import FlotillaInspectCommands
 internal import FoundationEssentials
@@ -26,6 +26,7 @@ package struct RecordReader {
     private var json: JSONDecoder?
     private var array: JSONArraySplitter?
     private let isHex: Bool?
+    private let database: RedisDatabase
     /// The line on which the last record or error began.
     package private(set) var line: Int = 0
     /// The lines above the CSV header, which are not imported.
@@ -36,9 +37,9 @@ package struct RecordReader {
     private var head: (record: TransferRecord, groups: [CollectionPage.Item])?
 
     /// - Parameter isHex: whether CSV keys and values are hexadecimal, if the user has said so.
-    package init(_ lines: TextLines, isHex: Bool? = nil) {
+    package init(_ lines: TextLines, isHex: Bool? = nil, database: RedisDatabase = .keyspace) {
         self.lines = lines
-        self.isHex = isHex
+        (self.isHex, self.database) = (isHex, database)
     }
 
     /// The file has the exact header of an old dump, so its cells are not read literally.
@@ -104,7 +105,7 @@ package struct RecordReader {
             let scanned = JSONLineScanner.fields(of: text)
             if scanned == nil { try requireDistinctMembers(inJSON: text) }
             let object = try scanned ?? decoder.decode(TransferRecord.JSONFields.self, from: Data(text))
-            return try TransferRecord(object.fields, items: object.items)
+            return try TransferRecord(object.fields, items: object.items, in: database)
         } catch {
             let remedy = array == nil ? "write one complete object per line" : "check this object's quotes and commas"
             throw error as? ImportError ?? ImportError("invalid JSON; \(remedy)")
@@ -157,7 +158,7 @@ package struct RecordReader {
             throw ImportError("the last row lacks cells and a line ending; the file may be truncated")
         }
         if let encoding = fields[.encoding], !encoding.isEmpty {
-            return try TransferRecord(Self.decode(fields, as: encoding))
+            return try TransferRecord(Self.decode(fields, as: encoding), in: database)
         }
         if !header.isOldDump, cells.contains(where: { $0.hasUnquotedPadding }) {
             throw ImportError("a cell begins or ends with a space; remove the space, or quote the cell to keep it")
@@ -165,7 +166,7 @@ package struct RecordReader {
         for field in [TransferRecord.Field.key, .value] where header.isOldDump || isHex == true {
             if let cell = fields[field] { fields[field] = try decodeDumped(cell) }
         }
-        return try TransferRecord(fields)
+        return try TransferRecord(fields, in: database)
     }
 
     private static func decode(_ fields: [TransferRecord.Field: [UInt8]], as encoding: [UInt8]) throws(ImportError)

@@ -33,8 +33,10 @@ package struct TransferRecord: Sendable, Equatable {
         (self.key, self.value, self.collection, self.expiry) = (key, value, collection, expiry)
     }
 
-    init(_ fields: [Field: [UInt8]], items: [CollectionPage.Item]? = nil) throws(ImportError) {
-        key = try Self.bytes(.key, or: .keyBase64, in: fields)
+    init(_ fields: [Field: [UInt8]], items: [CollectionPage.Item]? = nil, in database: RedisDatabase)
+        throws(ImportError)
+    {
+        key = database.storedKey(try Self.bytes(.key, or: .keyBase64, in: fields))
         guard fields[.items] == nil, items == nil || fields[.value] ?? fields[.valueBase64] == nil else {
             throw ImportError("items replaces value in JSON; in CSV, put the items into the value column")
         }
