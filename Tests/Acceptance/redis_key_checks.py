@@ -2,6 +2,7 @@
 
 import json
 import os
+import shlex
 import subprocess
 
 from checks import check
@@ -14,7 +15,7 @@ from redis_differential_checks import standalone_redis
 
 def expect(cluster, command, output=None, code=0, note="", notes=1, stdin=b""):
     """Requires the exit code, the output if given, and `notes` occurrences of `note` on standard error."""
-    result = cluster.cli(*command.split(), stdin=stdin)
+    result = cluster.cli(*shlex.split(command), stdin=stdin)
     has_notes = not note or result[2].count(note) == notes
     require(result[0] == code and output in (None, result[1].decode()) and has_notes, f"{command}: {result}")
 
@@ -53,8 +54,6 @@ def redis_db_flag_reaches_the_keys_of_redis_clients(engine):
             event = child.stdout.readline()
             child.kill()
         require(event == b"put\tcity\tLisbon\n", event)
-        cluster.run("role", "add", "cache", "--redis-db", "0", "--read", "user:")
-        require(b"{db0}user:" in cluster.run("role", "list"), "the role's prefix lacks the database")
 
         exported = cluster.run("kv", "export", "--redis-db", "0")
         expect(cluster, "kv import - --redis-db 2", note="warning", notes=0, stdin=exported)
@@ -71,8 +70,8 @@ def redis_db_flag_reaches_the_keys_of_redis_clients(engine):
         expect(cluster, f"snapshot get {backup} city --redis-db 1", "Porto\n")
         expect(cluster, f"snapshot keys {backup} --redis-db 1 --pattern c?p*", "copy\n")
         expect(cluster, f"snapshot scan {backup} --redis-db 0 --start d", "user:1\t(hash)\tname\tAnn\n")
-        for command in ("dump", "usage"):
-            output = cluster.run("snapshot", command, backup, "--redis-db", "0")
+        for command in ("dump --format CSV", "usage"):
+            output = cluster.run("snapshot", *command.split(), backup, "--redis-db", "0")
             require(b"user:" in output and b"{db" not in output, output)
         restore = f"snapshot restore --from {backup} --into {cluster.endpoints} --prefix old:"
         expect(cluster, restore, note="add --redis-db", notes=2)
@@ -83,13 +82,13 @@ def redis_db_flag_reaches_the_keys_of_redis_clients(engine):
 
 @check(["lmdb"])
 def delete_by_prefix_counts_and_asks_first(engine):
-    with one_host(engine).up() as cluster, Line(cluster.host.resp_port) as line:
+    with one_host(engine, secure=True).up() as cluster, Line(cluster.host.resp_port, tls=cluster.tls_context()) as line:
         # The long names take several pieces of the scan.
         records = [{"key": f"tmp:{number:0500}", "value": "x"} for number in range(5000)] + [{"key": "tmq", "value": "x"}]
         cluster.run("kv", "import", "-", stdin=json.dumps(records).encode("utf-8-sig"))
         line.pipeline(("HSET", "tmp:h", "f", "v"), ("RPUSH", "tmp:l", "x"), ("SET", "kept", "1"))
         expect(cluster, "kv delete --prefix tmp:", "", code=64, note="5000 keys")
-        expect(cluster, "kv delete --prefix= --yes", "", code=64, note="every key")
+        expect(cluster, "kv delete --prefix '' --yes", "", code=64, note="every key")
         code, prompt = delete_on_terminal(cluster, b"\n", "--prefix", "")
         require(code == 1 and "everything in the cluster (5004 keys)" in prompt, prompt)
         expect(cluster, "kv del --prefix tmp: --yes", "deleted 5000 keys\n")
@@ -97,6 +96,14 @@ def delete_by_prefix_counts_and_asks_first(engine):
         code, prompt = delete_on_terminal(cluster, b"y\n", "--prefix", "tmp:", "--redis-db", "0")
         require(code == 0 and "2 keys" in prompt, prompt)
         expect(cluster, "kv scan --keys-only", "tmq\n{db0}kept\n")
+
+        line.ask("SET", "tmp:s", "1")
+        for command in ("role add cache --redis-db 0 --read-write tmp:", "user add ann --no-password",
+                        "user grant ann cache", "user add admin --role admin --no-password", "auth enable"):
+            expect(cluster, command)
+        cluster.client_certificate("ann")
+        expect(cluster, "kv del --prefix k --redis-db 0 --yes --user ann", "", code=1)
+        expect(cluster, "kv del --prefix tmp: --redis-db 0 --yes --user ann", "deleted 1 key\n")
 
 
 @check(["mixed"])

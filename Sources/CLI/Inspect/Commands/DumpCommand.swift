@@ -1,4 +1,5 @@
 public import ArgumentParser
+internal import FlotillaCommandSupport
 internal import FlotillaDataModel
 internal import FlotillaInspect
 
