@@ -33,8 +33,10 @@ package struct TransferRecord: Sendable, Equatable {
         (self.key, self.value, self.collection, self.expiry) = (key, value, collection, expiry)
     }
 
-    init(_ fields: [Field: [UInt8]], items: [CollectionPage.Item]? = nil) throws(ImportError) {
-        key = try Self.bytes(.key, or: .keyBase64, in: fields)
+    init(_ fields: [Field: [UInt8]], items: [CollectionPage.Item]? = nil, in database: RedisDatabase)
+        throws(ImportError)
+    {
+        key = database.storedKey(try Self.bytes(.key, or: .keyBase64, in: fields))
         guard fields[.items] == nil, items == nil || fields[.value] ?? fields[.valueBase64] == nil else {
             throw ImportError("items replaces value in JSON; in CSV, put the items into the value column")
         }
@@ -86,7 +88,7 @@ package struct TransferRecord: Sendable, Equatable {
 }
 
 extension TransferRecord {
-    /// The members of one line of JSON.
+    /// The members of one JSON object.
     struct JSONFields: Decodable {
         var fields: [Field: [UInt8]] = [:]
         var items: [CollectionPage.Item]?
@@ -116,7 +118,7 @@ extension TransferRecord {
                         "\(field) has the wrong type; keys and values are strings, and times are whole numbers")
                 }
                 guard fields.updateValue(Array(text.utf8), forKey: field) == nil else {
-                    throw ImportError("\(field) appears twice")
+                    throw ImportError(repeatedMember: "\(field)")
                 }
             }
         }
