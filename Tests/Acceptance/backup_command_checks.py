@@ -149,7 +149,7 @@ def backup_restore_records_the_damage_that_it_finds(engine):
         # Another cluster's directory that cannot be listed.
         backup.parent.with_name("cluster-00").symlink_to("cluster-00")
         require(statuses(cluster) == ["ok", "damaged", "missing"], statuses(cluster))
-        words = ["snapshot", "restore", "--from", str(backup.parent), "--into", cluster.endpoints, "--in-place"]
+        words = ["snapshot", "restore", "--from", str(backup.parent), "--endpoints", cluster.endpoints, "--in-place"]
         require_failure(cluster, words, 1, "name one of these")
 
 

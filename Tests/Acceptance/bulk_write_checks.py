@@ -1,4 +1,4 @@
-"""The batching writer of `kv import` and `snapshot restore --into`."""
+"""The batching writer of `kv import` and `snapshot restore`."""
 
 import json
 import time
@@ -54,7 +54,7 @@ def import_and_restore_write_many_keys_per_log_entry(engine):
         require_batches("kv", "import", "-", stdin=lines(records))
         require_records(cluster, records)
         backup = cluster.backup(f"{cluster.path}/backup")
-        require_batches("snapshot", "restore", "--from", backup, "--into", cluster.endpoints, "--prefix", "copy/")
+        require_batches("snapshot", "restore", "--from", backup, "--endpoints", cluster.endpoints, "--prefix", "copy/")
         require_records(cluster, records + [{**record, "key": "copy/" + record["key"]} for record in records])
 
 
@@ -75,7 +75,7 @@ def restored_keys_replace_existing_ones_unless_they_have_expired(engine):
             taken = [{"key": record["key"], "value": "new"} for record in copies[::2]]
             cluster.run("kv", "import", "-", stdin=lines(taken))
             summary = cluster.json(
-                "snapshot", "restore", "--from", backup, "--into", cluster.endpoints, "--prefix", existing,
+                "snapshot", "restore", "--from", backup, "--endpoints", cluster.endpoints, "--prefix", existing,
                 "--existing", existing)
             equal(summary["kept"], 4 if existing == "keep" else 0)
             expected += copies[:8] + taken if existing == "keep" else taken + copies[:8]

@@ -83,7 +83,7 @@ def collections_survive_migration_backup_and_export(engine):
         old.run("kv", "import", "-", stdin=old.run("snapshot", "dump", first, "--format", "csv"))
         verify(line)
 
-        into = ["snapshot", "restore", "--from", first, "--into", old.endpoints, "--in-place"]
+        into = ["snapshot", "restore", "--from", first, "--endpoints", old.endpoints, "--in-place"]
         old.run(*into)
         verify(line)
         line.ask("LSET", "list", -1, "edit")

@@ -309,7 +309,7 @@ def reloading_a_lost_group_leaves_other_groups_alone(engine):
         require(code == 1 and "re-bootstrapped" in err, f"offline backup of an empty group: exit {code}: {err}")
         cluster.start()
         cluster.run("controller", "give-up", "100", "--lose-data")
-        into = ["snapshot", "restore", "--from", archive, "--into", cluster.endpoints, "--in-place"]
+        into = ["snapshot", "restore", "--from", archive, "--endpoints", cluster.endpoints, "--in-place"]
         cluster.run(*into, "--only-shard", "0")
         require(cluster.contents() == {"a": "new", "b": "old"}, "--only-shard restored other keys")
         cluster.run(*into, "--only-group", "100")

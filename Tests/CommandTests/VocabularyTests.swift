@@ -1,7 +1,6 @@
 import ArgumentParser
 import FlotillaCommandSupport
 import FlotillaCommands
-import Keyspace
 import Testing
 
 @Suite struct VocabularyTests {
@@ -42,6 +41,7 @@ import Testing
         "start --check-rate 8MiB --heartbeat-interval 200ms --election-timeout 2s --event-loops 2",
         "init --replace-after 1h --timeout 1m", "host set --replace-after 90s", "kv put k v --ttl 60",
         "backup create --out b --move-timeout 1m --rate 1.5MiB", "backup create --out b --controllers a:1",
+        "snapshot restore --from b --in-place", "snapshot restore --from b --into a:1 --in-place --timeout 5m",
         "snapshot save --out s", "snapshot save --out s --endpoint a:1", "controller rebalance --sample 1m",
         "bench cluster --seconds 1m --value-size 4KiB", "bench move --size 1GiB --pause 500ms",
         "bench engines --seconds 200ms --cache-size 1GiB --value-sizes 256,4KiB",
@@ -79,8 +79,8 @@ import Testing
         #expect(CommandHelp.hidingAliases(in: help) == "OVERVIEW: x\n  --node <node>\n  --out <out>     Like --a, --b.")
     }
 
-    @Test func emptyShardsAreListedAsRanges() {
-        #expect(emptyShardsLine([7, 0, 1, 2, 9, 10]) == "empty shards: 0-2, 7, 9-10\n")
-        #expect(emptyShardsLine([]) == "")
+    @Test func consecutiveNumbersFormRanges() {
+        #expect(rangesText([0, 1, 2, 7, 9, 10]) == "0-2,7,9-10")
+        #expect(rangesText([]) == "-")
     }
 }

@@ -4,9 +4,6 @@ package import FlotillaCommandSupport
 import FoundationEssentials
 
 package struct ClusterOptions: ParsableArguments {
-    package static let endpointsHelp: ArgumentHelp = ArgumentHelp(
-        "The addresses of some hosts, HOST:PORT,… (default: FLOTILLA_ENDPOINTS, else localhost:50051 to 50053).")
-
     @Option(help: endpointsHelp) package var endpoints: String?
 
     @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format: table or json.")
@@ -22,11 +19,11 @@ package struct ClusterOptions: ParsableArguments {
     package init() {}
 
     package func validate() throws {
-        _ = try controllerAddresses(endpoints, "--endpoints")
+        _ = try clusterEndpoints(endpoints)
         try require("--timeout", positiveSeconds: timeout)
     }
 
-    package var addresses: [String] { (try? controllerAddresses(endpoints, "--endpoints")) ?? [] }
+    package var addresses: [String] { (try? clusterEndpoints(endpoints)) ?? [] }
 
     var deadline: Duration { .seconds(min(timeout, ArgumentLimits.waitSecondsMax)) }
 
@@ -46,16 +43,6 @@ package struct ClusterOptions: ParsableArguments {
     }
 
     package func makeStatusClient() -> StatusClient { StatusClient(security: security) }
-}
-
-/// The controllers that an option names, or FLOTILLA_ENDPOINTS, or a cluster on this machine. An option that is there and
-/// names nobody is a slip, and must not ask another cluster.
-package func controllerAddresses(_ given: String?, _ option: String) throws(ValidationError) -> [String] {
-    if let given { return try addressList(given, option) }
-    if let variable = ProcessInfo.processInfo.environment["FLOTILLA_ENDPOINTS"], !variable.isEmpty {
-        return try addressList(variable, "FLOTILLA_ENDPOINTS")
-    }
-    return ["localhost:50051", "localhost:50052", "localhost:50053"]
 }
 
 extension ClientError {

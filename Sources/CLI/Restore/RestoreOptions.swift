@@ -10,33 +10,29 @@ package struct RestoreOptions: ParsableArguments {
         host and run the printed command. Replica counts and engines may differ from the original. The new \
         cluster gets a new ID and keeps the backup's keys, sessions and shard map history.
 
-        --into verifies a backup or snapshot, then writes its keys to a running cluster. It deletes no keys. \
-        Repeat an interrupted command to resume.
+        Without --out, it verifies a backup or snapshot, then writes its keys to a running cluster. It deletes no \
+        keys. Repeat an interrupted command to resume.
 
         Example:
-          flotilla snapshot restore --from monday --into localhost:50051 --prefix old/
+          flotilla snapshot restore --from monday --prefix old/
         """
 
     @Option(
-        help: "The backup, as a path or an s3:// URL; with --into also a snapshot of one group.",
+        help: "The backup, as a path or an s3:// URL; without --out also a snapshot of one group.",
         transform: LocalArchive.argument)
     var from: String
     @OptionGroup(title: "A new cluster") package var new: NewClusterOptions
-    @OptionGroup(title: "Into a live cluster") package var into: IntoOptions
+    @OptionGroup(title: "A running cluster") package var into: IntoOptions
 
     package init() {}
 
     package func validate() throws {
-        switch (new.out, into.into) {
-        case (nil, nil):
-            throw ValidationError(
-                "Give --out DIR for the directories of a new cluster, or --into HOST:PORT,… for a live one.")
-        case (_?, _?): throw ValidationError("Give --out or --into, not both.")
-        case (_?, nil):
-            if let stray = into.stray { throw ValidationError("\(stray) goes with --into, not with --out.") }
+        if new.out != nil {
+            if let stray = into.stray { throw ValidationError("\(stray) is for a running cluster; omit it or --out.") }
             _ = try new.target()
-        case (nil, _?):
-            if let stray = new.stray { throw ValidationError("\(stray) goes with --out, not with --into.") }
+        } else {
+            if let stray = new.stray { throw ValidationError("\(stray) is for a new cluster; give --out DIR.") }
+            try into.check()
         }
     }
 

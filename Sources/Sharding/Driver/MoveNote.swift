@@ -85,7 +85,7 @@ public enum MoveNote: Sendable, Equatable, CustomStringConvertible {
         case .beginsEmpty(let shard):
             """
             shard \(shard.shard) starts empty under epoch \(shard.epoch): it had migrated to a group that was \
-            declared lost; restore its keys with `snapshot restore --into`
+            declared lost; restore its keys with `backup restore`
             """
         case .notAtSource(let shard, let gid, let why):
             "can't fetch shard \(shard.shard) from group \(gid): \(why)"

@@ -49,7 +49,7 @@ struct BackupVerb: AsyncParsableCommand {
             help: "A stopped node's directory, or a copy of one; once for the controller and for each group.",
             transform: ArgumentText.path)
         var from: [String] = []
-        @Option(name: [.long, .customLong("controllers")], help: ClusterOptions.endpointsHelp) var endpoints: String?
+        @Option(name: [.long, .customLong("controllers")], help: endpointsHelp) var endpoints: String?
         @Option(
             help: "An earlier backup of this cluster from which to reuse unchanged shards.",
             transform: ArgumentText.path)
@@ -76,13 +76,13 @@ struct BackupVerb: AsyncParsableCommand {
                 if !from.isEmpty || since != nil { throw ValidationError("--from and --since need a local --out.") }
             }
             try require("--move-timeout", moveTimeout, atLeast: 0)
-            if from.isEmpty { _ = try controllerAddresses(endpoints, "--endpoints") }
+            if from.isEmpty { _ = try clusterEndpoints(endpoints) }
         }
 
         func run() async throws {
             if from.isEmpty {
                 let backup = LiveBackup(
-                    controllers: try controllerAddresses(endpoints, "--endpoints"),
+                    controllers: try clusterEndpoints(endpoints),
                     security: live.credentials.security, out: out, since: since,
                     rate: try live.transferRate,
                     moveWait: .seconds(min(Double(moveTimeout), ArgumentLimits.waitSecondsMax)), asJSON: format == .json

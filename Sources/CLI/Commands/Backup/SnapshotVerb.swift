@@ -29,7 +29,7 @@ struct SnapshotVerb: AsyncParsableCommand {
                   flotilla snapshot save --group 100 --out saved
                 """)
         @Option(help: "The stopped node's directory, or a copy of one.", transform: ArgumentText.path) var from: String?
-        @Option(help: ClusterOptions.endpointsHelp) var endpoints: String?
+        @Option(help: endpointsHelp) var endpoints: String?
         @Option(name: [.long, .customLong("endpoint")], help: "Read the replica at this address, HOST:PORT.")
         var node: String?
         @OptionGroup var live: LiveOptions
@@ -50,7 +50,7 @@ struct SnapshotVerb: AsyncParsableCommand {
         func run() async throws {
             guard let from else {
                 let source: LiveSave.Source =
-                    try node.map { .node($0) } ?? .cluster(controllerAddresses(endpoints, "--endpoints"))
+                    try node.map { .node($0) } ?? .cluster(clusterEndpoints(endpoints))
                 let save = LiveSave(
                     security: live.credentials.security, out: out, gid: group, rate: try live.transferRate,
                     asJSON: format == .json)

@@ -25,7 +25,7 @@ struct DashboardVerb: AsyncParsableCommand {
 
     @Option(
         name: [.customLong("endpoints"), .customLong("controllers"), .customLong("config-addrs")],
-        help: ClusterOptions.endpointsHelp)
+        help: endpointsHelp)
     var controllers: String?
     @Option(help: "HTTP port, 0 to 65535; 0 picks a free port.") var port = 8080
     @Option(help: "The address to listen on.") var listen = "127.0.0.1"
@@ -47,7 +47,7 @@ struct DashboardVerb: AsyncParsableCommand {
         if !Address(host: listen, port: port).isIPAddress {
             throw ValidationError("--listen takes an IP address, not \"\(listen)\".")
         }
-        _ = try controllerAddresses(controllers, "--endpoints")
+        _ = try clusterEndpoints(controllers)
         if !(Duration.milliseconds(100)...Duration.seconds(60)).contains(updateInterval.value) {
             throw ValidationError("--update-interval takes 100ms to 1m.")
         }
@@ -64,7 +64,7 @@ struct DashboardVerb: AsyncParsableCommand {
         let signals = StopSignals()
         var options = DashboardOptions(
             listen: address,
-            controllers: try controllerAddresses(controllers, "--endpoints"),
+            controllers: try clusterEndpoints(controllers),
             interval: updateInterval.value,
             allowActions: actions.allowActions, hosts: actions.allowHost)
         let level: Logger.Level = Logger.Level(rawValue: logLevel.lowercased()) ?? .info

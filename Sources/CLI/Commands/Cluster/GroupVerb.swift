@@ -138,7 +138,8 @@ struct GroupVerb: AsyncParsableCommand {
                 let keys = (shard.keysEstimated ? "~" : "") + "\(shard.keys)"
                 return ["\(shard.shard)", shard.state.rawValue, keys, "\(shard.bytes)"]
             }
-            return (rows.isEmpty ? "" : tableText(["SHARD", "STATE", "KEYS", "BYTES"], rows)) + emptyShardsLine(empty)
+            return (rows.isEmpty ? "" : tableText(["SHARD", "STATE", "KEYS", "BYTES"], rows))
+                + (empty.isEmpty ? "" : "empty shards: \(rangesText(empty.map(\.index).sorted()))\n")
         }
     }
 }

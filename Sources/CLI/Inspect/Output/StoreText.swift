@@ -96,7 +96,9 @@ struct StoreText {
             header: ["SHARD", "STATE", "EPOCH", "SESSIONS"]
                 + (wide ? ["KEYS", "BYTES", "MIN KEY", "MAX KEY", "CONTENT HASH"] : []),
             right: wide ? [0, 2, 3, 4, 5] : [0, 2, 3], indent: "  ")
-        for shard in shards {
+        let gone = shards.filter { $0.state == "gone" }.map(\.shard)
+        let empty = shards.filter { $0.state == "serving" && $0.contents?.keys == 0 && $0.sessions == 0 }.map(\.shard)
+        for shard in shards where !gone.contains(shard.shard) && !empty.contains(shard.shard) {
             let state =
                 shard.movesTo.map { "frozen, to \($0) under \(shard.moveEpoch.map { "\($0)" } ?? "?")" } ?? shard.state
             var row = ["\(shard.shard)", state, "\(shard.epoch)", "\(shard.sessions)"]
@@ -110,7 +112,9 @@ struct StoreText {
             table.rows.append(row)
         }
         let biggest = shards.flatMap { shard in (shard.contents?.biggest ?? []).map { (shard.shard, $0) } }
-        var text = "  \(shards.count) of \(count) shards\n" + table.text
+        var text = "  \(shards.count) of \(count) shards\n" + (table.rows.isEmpty ? "" : table.text)
+        if !empty.isEmpty { text += "  empty shards: \(rangesText(empty.map(\.index)))\n" }
+        if !gone.isEmpty { text += "  migrated away: \(rangesText(gone.map(\.index)))\n" }
         if listsBiggest, !biggest.isEmpty {
             text +=
                 TableText(
@@ -146,12 +150,12 @@ struct StoreText {
                     [
                         "\(group.gid)", "\(group.shards)",
                         group.addresses.joined(separator: ",") + Self.standing(of: group),
-                        Self.ranges(map.shards.filter { $0.gid == group.gid }.map(\.shard.index)),
+                        rangesText(map.shards.filter { $0.gid == group.gid }.map(\.shard.index)),
                     ]
                 }, right: [0, 1], indent: "  "
             ).text
         let pinned = map.shards.filter(\.isPinned)
-        if !pinned.isEmpty { text += "  pinned: \(Self.ranges(pinned.map(\.shard.index)))\n" }
+        if !pinned.isEmpty { text += "  pinned: \(rangesText(pinned.map(\.shard.index)))\n" }
         let moves = map.shards.compactMap { row in row.move.map { (row.shard, $0) } }
         if !moves.isEmpty {
             text +=
@@ -167,19 +171,6 @@ struct StoreText {
     private static func standing(of group: ShardMapReport.Group) -> String {
         let weight = group.weight == 1 ? "" : group.weight == 0 ? " (drained)" : " (weight \(plain(group.weight)))"
         return weight + (group.isLeaving ? " (leaving)" : "")
-    }
-
-    /// "0-15,20".
-    static func ranges(_ numbers: [Int]) -> String {
-        var parts: [(Int, Int)] = []
-        for number in numbers {
-            if let last = parts.last, last.1 + 1 == number {
-                parts[parts.count - 1].1 = number
-            } else {
-                parts.append((number, number))
-            }
-        }
-        return parts.isEmpty ? "-" : parts.map { $0.0 == $0.1 ? "\($0.0)" : "\($0.0)-\($0.1)" }.joined(separator: ",")
     }
 
     /// A long key is cut in tables; JSON has it whole.

@@ -8,9 +8,9 @@ internal import Keyspace
 
 extension ExistingKeys: ExpressibleByArgument {}
 
-/// `flotilla snapshot restore --into`: the keys go into a live cluster.
+/// `flotilla snapshot restore` without `--out`: writes the keys to a running cluster.
 package struct IntoOptions: ParsableArguments {
-    @Option(help: "The running cluster's addresses, HOST:PORT,…") package var into: String?
+    @Option(name: [.customLong("endpoints"), .customLong("into")], help: endpointsHelp) var addresses: String?
     @Option(help: "Prefix to add to every key (\\xNN escapes a byte).") var prefix: String?
     @Flag(help: "Restore keys under their original names.") var inPlace = false
     @Option(help: "Restore only keys with this prefix (\\xNN escapes a byte).") var onlyPrefix: String?
@@ -26,13 +26,15 @@ package struct IntoOptions: ParsableArguments {
         help: "Progress file for resuming (default: the backup's path plus .restore-progress).",
         transform: ArgumentText.path)
     var progress: String?
-    @Option(help: "Fail after this many seconds without a response, 0.1 to 86400.") var timeout = 120.0
+    @Option(
+        help: "Fail after this time without a response, 0.1 to 86400 seconds (default: 2m).", transform: Units.seconds)
+    var timeout: Double = 120.0
     @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format: table or json.")
     var format: OutputFormat = .table
 
     package init() {}
 
-    package var endpoints: [String] { commaList(into ?? "") }
+    package var endpoints: [String] { (try? clusterEndpoints(addresses)) ?? [] }
 
     @Sendable private static func list<ID: ExpressibleByArgument>(_ text: String) throws -> [ID] {
         let words = commaList(text)
@@ -41,8 +43,9 @@ package struct IntoOptions: ParsableArguments {
         return ids
     }
 
-    /// The first option that was given though `--into` wasn't.
+    /// The first option of this group that was given.
     var stray: String? {
+        if addresses != nil { return "--endpoints" }
         if prefix != nil { return "--prefix" }
         if inPlace { return "--in-place" }
         if onlyPrefix != nil { return "--only-prefix" }
@@ -55,13 +58,13 @@ package struct IntoOptions: ParsableArguments {
         return format == .table ? nil : "-w"
     }
 
-    package func validate() throws {
-        guard let into else { return }
-        _ = try addressList(into, "--into")
+    func check() throws {
+        _ = try clusterEndpoints(addresses)
         let typed = BytesText.parse(ArgumentText.bytes(of: prefix ?? ""))
         if typed.isEmpty, !inPlace {
             throw ValidationError(
-                "Give --prefix P to prefix every key, or --in-place to keep the original names.")
+                "Give --prefix P to prefix every key, --in-place to keep the original names, or --out for a new cluster."
+            )
         }
         if !typed.isEmpty, inPlace { throw ValidationError("Give --prefix or --in-place, not both.") }
         if !onlyGroup.isEmpty, !onlyShard.isEmpty {
