@@ -50,9 +50,9 @@ def redis_db_flag_reaches_the_keys_of_redis_clients(engine):
         expect(cluster, "kv batch --redis-db 1", "Porto\n", stdin=b"get city\n")
         expect(cluster, "kv txn --redis-db 1", "OK\ncity Porto\ncopy Porto\n", stdin=b"copy city copy\nlist c\n")
         watch = [PROGRAM, "kv", "watch", "city", "--initial", "--redis-db", "0"]
-        with subprocess.Popen(watch, env=cluster.environment(), stdout=subprocess.PIPE, stderr=subprocess.PIPE) as child:
-            event = child.stdout.readline()
-            child.kill()
+        with subprocess.Popen(watch, env=cluster.environment(), stdout=subprocess.PIPE, stderr=subprocess.PIPE) as run:
+            event = run.stdout.readline()
+            run.kill()
         require(event == b"put\tcity\tLisbon\n", event)
 
         exported = cluster.run("kv", "export", "--redis-db", "0")
@@ -84,7 +84,7 @@ def redis_db_flag_reaches_the_keys_of_redis_clients(engine):
 def delete_by_prefix_counts_and_asks_first(engine):
     with one_host(engine, secure=True).up() as cluster, Line(cluster.host.resp_port, tls=cluster.tls_context()) as line:
         # The long names take several pieces of the scan.
-        records = [{"key": f"tmp:{number:0500}", "value": "x"} for number in range(5000)] + [{"key": "tmq", "value": "x"}]
+        records = [{"key": key, "value": "x"} for key in ["tmq", *(f"tmp:{number:0500}" for number in range(5000))]]
         cluster.run("kv", "import", "-", stdin=json.dumps(records).encode("utf-8-sig"))
         line.pipeline(("HSET", "tmp:h", "f", "v"), ("RPUSH", "tmp:l", "x"), ("SET", "kept", "1"))
         expect(cluster, "kv delete --prefix tmp:", "", code=64, note="5000 keys")

@@ -67,7 +67,7 @@ def standalone_dumps_round_trip_in_every_format(engine):
             cluster.run("kv", "import", "-", stdin=cluster.run(*dump, *form))
             require(state(line) == expected, f"{form} was imported differently")
 
-        require("--redis-db 0" in cluster.cli("snapshot", "keys", backup, "--prefix=hash")[2], "an empty result needs a hint")
+        require("--redis-db 0" in cluster.cli("snapshot", "keys", backup, "--prefix=hash")[2], "the hint is missing")
         require("give --redis-db all" in cluster.cli(*dump, "resp")[2], "a dump with {db0} keys must suggest the flag")
         require("needs --format resp" in cluster.cli(*dump, "csv", "--standalone")[2], "CSV must refuse the flag")
         code, commands, error = cluster.cli(*dump, "resp", "--standalone")

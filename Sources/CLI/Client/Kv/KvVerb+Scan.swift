@@ -23,7 +23,7 @@ extension KvVerb {
         @Option(help: "Start at this key.") var start = ByteArgument()
         @Option(help: "Stop before this key (default: no bound).") var end = ByteArgument()
         @Option(help: "Only keys with this prefix.") var prefix = ByteArgument()
-        @Option(help: "Maximum number of keys (default: 1000).")
+        @Option(help: "Maximum number of keys, at least 0 (default: 1000).")
         var limit: Int?
         @Flag(help: "Print keys only.") var keysOnly = false
 
