@@ -1,4 +1,4 @@
-"""Clients that outlive a host. The recipes come from docs/operations/client-failover.md."""
+"""Clients that outlive a host. The recipes come from docs/operations/deploy.md."""
 
 import binascii
 import hashlib
@@ -39,7 +39,7 @@ end
 
 
 def recipe(cluster, language):
-    text = code_blocks("docs/operations/client-failover.md", language)
+    text = code_blocks("docs/operations/deploy.md", language)
     for number, host in enumerate(cluster.hosts, 1):
         text = text.replace(f"db{number}:6379 port 8080", f"127.0.0.1:{host.resp_port} port {host.http_port}")
         text = text.replace(f'"db{number}", 6379', f'"127.0.0.1", {host.resp_port}')

@@ -34,7 +34,7 @@ class Operator:
             cd {self.path}
             mv "$('{ROOT}/scripts/package' --out . deb)" flotilla.deb
             dpkg-deb -x flotilla.deb package""")
-        self.sections = sections("deploy.md")
+        self.sections = sections("deploy.md") + sections("backup.md")
         self.shell = subprocess.Popen(
             ["bash", "-eu"],
             cwd=self.path,
@@ -91,6 +91,11 @@ def power_cycle_first_host(network, operator, cluster, writers):
     operator.run("until flotilla health; do sleep 0.5; done")
 
 
+def wait_for_engine(cluster, name):
+    cluster.wait_placed(
+        lambda hosts: {replica.get("engine") for replica in hosts["db1:5000"]["replicas"]} == {name}, 300)
+
+
 def create_hosts(network, *names):
     """All hosts share the directory for backups."""
     for name in names:
@@ -125,8 +130,9 @@ def deployment_guide_runs_on_three_hosts(engine):
                 cluster.wait_placed(lambda hosts: not hosts["db3:5000"]["replicas"], 300)
 
                 operator.follow("Retire a host", "Change the engine")
-                cluster.wait_placed(
-                    lambda hosts: {replica.get("engine") for replica in hosts["db1:5000"]["replicas"]} == {"lmdb"}, 300)
+                wait_for_engine(cluster, "lmdb")
+                operator.run(dict(sections("deploy.md"))["Change the engine"].replace("lmdb", "rocksdb"))
+                wait_for_engine(cluster, "rocksdb")
                 wait_for_writes(writers)
             writers.verify()
             contents = cluster.contents()
@@ -136,7 +142,7 @@ def deployment_guide_runs_on_three_hosts(engine):
             for host in list(network.hosts):
                 network.destroy(host)
             create_hosts(network, "db1", "db2", "db3")
-            operator.follow("Restore")
+            operator.follow("Restore after total loss")
             require(cluster.contents() == contents, "the restored keys differ")
             require(cluster.json("auth", "status")["enabled"], "authentication was not restored")
             require(not operator.sections, "the guide has untested sections")
@@ -154,7 +160,7 @@ def check_dashboard(operator, login=""):
         operator.run(f"curl -sS --cacert certs/ca.crt {login} -o response 'https://localhost:8080/api/{path}'")
         return json.loads((operator.path / "response").read_text())
 
-    follow_page(operator, "dashboard.md")
+    follow_page(operator, "monitoring.md")
     wait_for("six healthy nodes on the dashboard", lambda: fetch("metrics")["healthyNodes"] == 6)
     response = fetch("keys/get?key=user:7")
     require(response.get("value") == "name 7", f"the dashboard cannot read keys: {response}")

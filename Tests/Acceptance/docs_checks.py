@@ -141,19 +141,19 @@ def readme_commands_dashboard_and_getting_started_run_in_sequence(engine: str) -
         + f"$ {fetch} {dashboard} | grep '<title>'\n"
         + f"$ until {fetch} {dashboard}/api/hosts | grep lmdb; do sleep 0.5; done\n"
         + code_blocks("docs/guides/redis.md", "console")
-        + code_blocks("docs/guides/getting-started.md", "console"))
+        + code_blocks("INSTALL.md", "console"))
 
 
 @check(["rocksdb"])
 def readme_cluster_starts_with_certificates(engine: str) -> None:
-    """Each host has its own working directory, and a loopback address instead of its name."""
-    commands = re.findall(r"(?m)^flotilla (?:start|init) [^#\n]*", readme_section("Run a cluster"))
-    start, init = (re.sub(r"\bdb(\d)", r"127.0.0.\1", command) for command in commands)
-    steps = ["flotilla cert create-ca --certs-dir certs", "flotilla cert create-client admin --certs-dir certs"]
-    for host in ("127.0.0.1", "127.0.0.2", "127.0.0.3"):
-        steps.append(f"flotilla cert create-node {host} --certs-dir certs --out {host}/certs")
-        steps.append(f"env --chdir {host} {start.replace('--listen 127.0.0.1', f'--listen {host}')} &")
-    steps += [
+    """Each machine is a working directory, and has a loopback address instead of its name."""
+    section = re.sub(r"\bdb(\d)", r"127.0.0.\1", readme_section("Run a cluster"))
+    certificates, (start, init) = (body.splitlines() for _, body in FENCED_BLOCK.findall(section))
+    steps = [
+        'scp() { mkdir -p "machines/${3%:*}"; cp "$1" "$2" "machines/${3/://}"; }',
+        'hostname() { basename "$PWD"; }',
+        *certificates,
+        *(f"(cd machines/127.0.0.{number}; exec {start}) &" for number in (1, 2, 3)),
         init,
         "flotilla kv put hello world --endpoints 127.0.0.2:5000 --certs-dir certs\nOK",
         "flotilla kv get hello --endpoints 127.0.0.3:5000 --certs-dir certs\nworld",

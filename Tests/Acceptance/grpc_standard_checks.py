@@ -162,7 +162,8 @@ def docs_grpc_reference_names_the_whole_api(engine):
 
 def check_guide_snippets(cluster):
     program, names = code_blocks("docs/guides/grpc.md", "python"), {}
-    exec(program.replace("data/local/certs", cluster.certs).replace("localhost:50051", cluster.endpoints), names)
+    program = program.replace('"certs"', repr(cluster.certs)).replace("db1:5000", cluster.endpoints)
+    exec(program.replace('"admin.password"', repr(f"{cluster.certs}/admin.password")), names)
     names["channel"].close()
     require(names["users"] == {b"user:1": b"Ann"}, names["users"])
     require(60_000 < names["remaining_ms"] < 91_000, names["remaining_ms"])

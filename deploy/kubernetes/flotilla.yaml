@@ -1,4 +1,4 @@
-# Needs three worker nodes and two secrets. See docs/operations/containers.md.
+# Needs three worker nodes and two secrets. See docs/operations/deploy.md.
 apiVersion: v1
 kind: Service
 metadata:
