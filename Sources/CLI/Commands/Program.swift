@@ -77,7 +77,7 @@ package enum Program {
         }
     }
 
-    /// What a command that was thrown out of says, and its exit code (docs/reference/exit-codes.md).
+    /// What a command that was thrown out of says, and its exit code (docs/operations/monitoring.md).
     private static func end(_ error: any Error, _ arguments: [String]) -> Int32 {
         switch error {
         case is ConfigError:

@@ -5,7 +5,7 @@ internal import FoundationEssentials
 public import Keyspace
 internal import Synchronization
 
-/// `flotilla snapshot save --endpoint` and `flotilla backup create --controllers`: archives of nodes that serve.
+/// `flotilla snapshot save` and `flotilla backup create`: archives of nodes that serve.
 ///
 /// The files are an archive only once `finish` has sealed them. Different groups may be added concurrently.
 public final class SaveLive: Sendable {

@@ -4,7 +4,7 @@ package import Engines
 internal import FoundationEssentials
 internal import Glibc
 
-/// Exit codes of every command (docs/reference/exit-codes.md).
+/// Exit codes of every command (docs/operations/monitoring.md).
 package enum Exit {
     package static let failed = ExitCode(1)
     /// Not found, compare failed, different, or damaged.

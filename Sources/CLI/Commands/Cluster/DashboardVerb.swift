@@ -17,7 +17,7 @@ struct DashboardVerb: AsyncParsableCommand {
         discussion: """
             Shows nodes, shards, migrations and latencies. Read-only unless --allow-actions is set. Without \
             TLS anyone who can reach it can read all keys, so a non-loopback --listen requires --insecure. See \
-            docs/operations/dashboard.md.
+            docs/operations/monitoring.md.
 
             Example:
               flotilla dashboard --endpoints localhost:50051 --port 8080
