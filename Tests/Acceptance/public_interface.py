@@ -31,7 +31,7 @@ ONLINE_COMMANDS = [
     "kv ttl t", "kv scan", "kv batch", "kv txn", "kv sessions", "controller status", "group status --exact",
     "group member list --gid 100", "controller plan --leave 101", "controller rebalance --dry-run",
     "controller pin 0", "controller query", "controller unpin 0", "controller weight 100=1", "controller history",
-    "controller moves", "upgrade status", "bench count 10", "bench cluster --count 10 --clients 1",
+    "controller moves", "upgrade status", "status", "bench count 10", "bench cluster --count 10 --clients 1",
     "snapshot save --endpoint {node} --out {dir}/snapshot", "kv put k changed",
     "backup create --controllers {controllers} --out {dir}/backup",
     "snapshot restore --from {dir}/backup --into {controllers} --prefix restored/",

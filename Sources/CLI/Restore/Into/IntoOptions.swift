@@ -1,4 +1,4 @@
-package import ArgumentParser
+internal import ArgumentParser
 internal import FlotillaBackup
 internal import FlotillaCommandSupport
 internal import FlotillaDataModel
