@@ -68,11 +68,9 @@ import Testing
                 #expect(outcome.output == "")
                 #expect(
                     outcome.notes.contains(
-                        "is in use by process \(getpid()); stop it first, or ask it for a snapshot while it runs"))
+                        "is in use by process \(getpid()); stop it first, or save a snapshot while it runs"))
                 #expect(
-                    outcome.notes.contains(
-                        "(flotilla snapshot save --endpoint HOST:PORT --out SNAPSHOT, with the address of a node of "
-                            + "group 7)"))
+                    outcome.notes.contains("(flotilla snapshot save --endpoints HOST:PORT --group 7 --out SNAPSHOT)"))
             }
         }
     }
