@@ -164,7 +164,7 @@ def command_output(cluster: Cluster, command: str) -> Iterator[str]:
     words = [
         word.format(dir=cluster.path, controllers=cluster.endpoints, node=node.address, db=node.directory)
         for word in command.split()]
-    name = " ".join(words[:3 if words[1] == "member" else 2])
+    name = " ".join(words[:3 if "member" in words else 2])
     text = cluster.cli(*words, "-w", "json", stdin=STDIN.get(command, b""))[1].decode()
     while text.startswith(("{", "[")):
         value, end = json.JSONDecoder().raw_decode(text)

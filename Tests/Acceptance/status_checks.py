@@ -32,7 +32,8 @@ def status_follows_data_backups_and_a_killed_host(engine):
 
         cluster.hosts[2].crash()
 
-        expect([host["status"] for host in json.loads(cluster.cli("status", "-w", "json")[1])["hosts"]].count("down"), 1)
+        hosts = json.loads(cluster.cli("status", "-w", "json")[1])["hosts"]
+        expect([host["status"] for host in hosts].count("down"), 1)
 
         def reports_loss():
             code, out, _ = cluster.cli("status")
