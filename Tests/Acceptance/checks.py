@@ -541,8 +541,8 @@ def bad_input_gets_one_line_a_code_and_no_change(engine):
         expect(1, "group 100", "controller", "join", f"102={cluster.addresses[100][0]}")
         expect(1, "last one", "controller", "leave", "100", "101")
         expect(2, "no config 4242", "controller", "query", "4242")
-        expect(64, "Usage", "frobnicate")
-        expect(64, "Usage", "kv", "frobnicate")
+        expect(64, "Unknown subcommand", "frobnicate")
+        expect(64, "flotilla kv --help", "kv", "frobnicate")
         expect(64, "--bogus", "kv", "get", "k", "--bogus")
         require(cluster.query() == before, "the map has changed")
         # The limits themselves are allowed.

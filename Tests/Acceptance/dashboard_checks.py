@@ -377,7 +377,7 @@ def a_dashboard_answers_mistakes_in_json(engine):
             port = dashboard.address.split(":")[1]
             code, out, err = cluster.cli("dashboard", "--port", port)
             require(code == 69 and len(err.strip().splitlines()) == 1 and "port is in use" in err, f"exit {code}: {err}")
-        for words in (["--port", "70000"], ["--update-interval", "5"], ["--update-interval", "1h"], ["--listen", "name"],
+        for words in (["--port", "70000"], ["--update-interval", "5x"], ["--update-interval", "1h"], ["--listen", "name"],
                       ["--controllers", "nowhere"], ["--unknown"]):
             code, _, err = cluster.cli("dashboard", *words)
             require(code == 64 and err.strip(), f"{words}: exit {code}: {err}")

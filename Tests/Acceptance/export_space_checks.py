@@ -101,7 +101,7 @@ def small_disk_takes_a_rebuilt_replica_that_fills_more_than_half(engine):
 @check(["rocksdb"], slow=SLOW)
 def small_disk_of_a_host_delays_its_rebuild_until_it_grows(engine):
     own_mounts()
-    with ManagedCluster(engine) as cluster:
+    with ManagedCluster(engine, flags=["--log-level", "info"]) as cluster:
         cluster.init("--shards", "16")
         # The files fit, but each value takes a whole page in LMDB.
         for batch in range(4):

@@ -68,6 +68,8 @@ def cancelled_and_expired_reads_are_not_executed(engine):
             status = unary(leader.address, "Status/Node", status_pb2.NodeStatusRequest(), status_pb2.NodeStatus)
             return status.shards[0].reads
 
+        # After a miss, `kv get` would also search Redis database 0.
+        cluster.run("kv", "put", "k", "v")
         client.get(b"k")
         before = reads()
         # ReadIndex waits for the follower.

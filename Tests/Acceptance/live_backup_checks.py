@@ -437,12 +437,12 @@ def a_live_save_says_in_one_line_what_is_wrong(engine):
         save = ["snapshot", "save", "--out"]
         backup = ["backup", "create", "--out"]
         fails(save + [fresh, "--endpoint", f"127.0.0.1:{port}"], 69, f"no node answers at 127.0.0.1:{port}")
-        fails(save + [fresh, "--endpoint", "127.0.0.1"], 64, "--endpoint takes HOST:PORT")
+        fails(save + [fresh, "--endpoint", "127.0.0.1"], 64, "--node takes HOST:PORT")
         fails(save + [fresh, "--endpoint", "no.such.host.invalid:1"], 69, "no node answers at no.such.host.invalid:1")
         fails(save + [full, "--endpoint", node.address], 1, "is not empty")
         fails(save + [fresh, "--endpoint", node.address, "--group", "7"], 2, "belongs to group 100, not group 7")
         fails(save + [fresh, "--endpoint", node.address, "--rate", "fast"], 64, "--rate takes bytes per second")
-        fails(save + [fresh], 64, "--endpoint")
+        fails(save + [fresh, "--node", node.address, "--from", full], 64, "only one of")
         fails(backup + [fresh, "--controllers", f"127.0.0.1:{port}"], 69, "no controller answers")
         fails(backup + [full, "--controllers", cluster.endpoints], 1, "is not empty")
         fails(backup + [fresh, "--controllers", node.address], 69, "no controller answers")
