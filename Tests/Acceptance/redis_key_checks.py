@@ -37,6 +37,21 @@ def delete_on_terminal(cluster, reply, *flags):
 
 
 @check(["lmdb"])
+def redis_db_flag_is_refused_in_a_mode_without_databases(engine):
+    with one_host(engine, mode="proxy").up() as cluster:
+        expect(cluster, "kv put city Lisbon", "OK\n")
+        exported = cluster.run("kv", "export")
+        for command in (
+            "kv get city", "kv put city Porto", "kv delete --prefix c --yes", "kv import -", "backup restore",
+            "kv import --from redis://127.0.0.1:1",
+        ):
+            words = command.split()
+            flagged = " ".join([*words[:2], "--redis-db", "0", *words[2:]])
+            expect(cluster, flagged, "", code=1, note="omit --redis-db", stdin=exported)
+        expect(cluster, "kv scan", "city\tLisbon\n")
+
+
+@check(["lmdb"])
 def redis_db_flag_reaches_the_keys_of_redis_clients(engine):
     with one_host(engine).up() as cluster, Line(cluster.host.resp_port) as line:
         line.pipeline(("SET", "city", "Lisbon"), ("HSET", "user:1", "name", "Ann"))

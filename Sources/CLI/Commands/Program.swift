@@ -62,6 +62,7 @@ package enum Program {
             FlotillaClient.prepareProcess(
                 eventLoops: node?.sizing.eventLoops ?? (command as? StartCommand)?.tuning.eventLoops,
                 default: cores.map(ServeOptions.defaultEventLoops))
+            try await (command as? any RedisKeyCommand)?.checkRedisMode()
             if var command = command as? any AsyncParsableCommand {
                 try await command.run()
             } else {

@@ -5,7 +5,7 @@ internal import FlotillaDataModel
 import FlotillaInspectCommands
 internal import Keyspace
 
-struct ExportCommand: AsyncParsableCommand {
+struct ExportCommand: AsyncParsableCommand, RedisKeyCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "export", abstract: "Print all keys with their values and expiry times, for `kv import`.",
         discussion: """

@@ -6,7 +6,7 @@ internal import FlotillaDataModel
 import FlotillaInspectCommands
 
 extension KvVerb {
-    struct Batch: AsyncParsableCommand {
+    struct Batch: AsyncParsableCommand, RedisKeyCommand {
         static let configuration = CommandConfiguration(
             commandName: "batch",
             abstract: "Execute operations from standard input and print one result per line.",

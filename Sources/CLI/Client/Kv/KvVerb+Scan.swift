@@ -6,7 +6,7 @@ import FlotillaInspectCommands
 internal import Keyspace
 
 extension KvVerb {
-    struct Scan: AsyncParsableCommand {
+    struct Scan: AsyncParsableCommand, RedisKeyCommand {
         static let configuration = CommandConfiguration(
             commandName: "scan", abstract: "Print keys and values from all shards in key order.",
             discussion: """

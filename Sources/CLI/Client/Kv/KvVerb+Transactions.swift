@@ -6,7 +6,7 @@ import FlotillaInspectCommands
 internal import Keyspace
 
 extension KvVerb {
-    struct Txn: AsyncParsableCommand {
+    struct Txn: AsyncParsableCommand, RedisKeyCommand {
         static let configuration = CommandConfiguration(
             commandName: "txn",
             abstract: "Execute a transaction from standard input; exit code 2 if it aborts.",
@@ -127,7 +127,7 @@ extension KvVerb {
         }
     }
 
-    struct TTL: AsyncParsableCommand {
+    struct TTL: AsyncParsableCommand, RedisKeyCommand {
         static let configuration = CommandConfiguration(
             commandName: "ttl", abstract: "Print a key's remaining TTL in seconds; exit code 2 if the key is absent.",
             discussion: """

@@ -21,7 +21,7 @@ package struct KvVerb: AsyncParsableCommand {
 
     package init() {}
 
-    struct Get: AsyncParsableCommand {
+    struct Get: AsyncParsableCommand, RedisKeyCommand {
         static let configuration = CommandConfiguration(
             commandName: "get", abstract: "Print a key's value; exit code 2 if the key is absent.",
             discussion: """
@@ -63,7 +63,7 @@ package struct KvVerb: AsyncParsableCommand {
         }
     }
 
-    struct Put: AsyncParsableCommand {
+    struct Put: AsyncParsableCommand, RedisKeyCommand {
         static let configuration = CommandConfiguration(
             commandName: "put", abstract: "Set a key's value.",
             discussion: """
@@ -97,7 +97,7 @@ package struct KvVerb: AsyncParsableCommand {
         }
     }
 
-    struct Append: AsyncParsableCommand {
+    struct Append: AsyncParsableCommand, RedisKeyCommand {
         static let configuration = CommandConfiguration(
             commandName: "append", abstract: "Append to a key's value, and print its new length.")
         @OptionGroup var cluster: ClusterOptions
@@ -113,7 +113,7 @@ package struct KvVerb: AsyncParsableCommand {
         }
     }
 
-    struct CompareAndSet: AsyncParsableCommand {
+    struct CompareAndSet: AsyncParsableCommand, RedisKeyCommand {
         static let configuration = CommandConfiguration(
             commandName: "cas", abstract: "Compare and set a value; exit code 2 if the comparison fails.",
             discussion:

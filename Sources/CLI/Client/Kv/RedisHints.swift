@@ -2,22 +2,45 @@ internal import Client
 internal import FlotillaCommandSupport
 internal import FlotillaDataModel
 internal import FlotillaHost
-internal import FlotillaInspectCommands
+package import FlotillaInspectCommands
 internal import FlotillaPlacement
 internal import FlotillaTLS
 
-/// Lookups for notes about `--redis-db`. They never fail a command, and delay it only briefly.
+/// An online command with `--redis-db`.
+package protocol RedisKeyCommand {
+    var cluster: ClusterOptions { get }
+    var redis: RedisDatabaseOption { get }
+}
+
+extension RedisKeyCommand {
+    package func checkRedisMode() async throws {
+        if redis.database.isStandalone { try await cluster.requireRedisDatabases() }
+    }
+}
+
+/// Lookups about `--redis-db`. One that fails is ignored, and delays the command only briefly.
 extension ClusterOptions {
     private static let hintTimeout: Duration = .seconds(1)
+
+    /// Another user may lack the permission for a lookup, and the audit log would then record a denial.
+    private var isDefaultUser: Bool {
+        [nil, CertificateDirectory.defaultUser].contains(credentials.user ?? environmentValue("FLOTILLA_USER"))
+    }
+
+    /// Refuses `--redis-db` if the cluster is known to have no numbered databases.
+    func requireRedisDatabases() async throws(ClientError) {
+        guard isDefaultUser, let listing = try? await makeController().hosts(timeout: Self.hintTimeout) else { return }
+        let mode = listing.registry.settings.redisMode
+        guard mode != .standalone else { return }
+        throw ClientError(.invalidArgument, "Redis clients in \(mode.rawValue) mode use plain keys; omit --redis-db")
+    }
 
     /// After a miss without `--redis-db`: prints a note if only Redis database 0 has the key, or keys with the prefix.
     func suggestRedisDatabase(
         for key: [UInt8], isPrefix: Bool = false, missedIn database: RedisDatabase, _ client: FlotillaClient
     ) async {
         guard !database.isStandalone, key.withUnsafeBytes(RedisDatabase.holding) == nil else { return }
-        // A user may lack the permission, and the audit log would then record a denial for every miss.
-        let user = credentials.user ?? environmentValue("FLOTILLA_USER")
-        guard user == nil || user == CertificateDirectory.defaultUser else { return }
+        guard isDefaultUser else { return }
         let isOnlyInRedis = await Self.briefly {
             func exists(in database: RedisDatabase) async throws -> Bool {
                 try await client.hasKey(in: database.storedRange(end: isPrefix ? [] : key + [0], prefix: key))

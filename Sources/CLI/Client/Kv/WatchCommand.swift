@@ -7,7 +7,7 @@ import Glibc
 internal import Keyspace
 import Synchronization
 
-struct WatchCommand: AsyncParsableCommand {
+struct WatchCommand: AsyncParsableCommand, RedisKeyCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "watch", abstract: "Print the changes of a key or a prefix.",
         discussion: """

@@ -11,7 +11,7 @@ import FlotillaPlacement
 import FlotillaRestoreCommands
 import FoundationEssentials
 
-struct BackupRestoreCommand: AsyncParsableCommand {
+struct BackupRestoreCommand: AsyncParsableCommand, RedisKeyCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "restore", abstract: "Bring keys from a backup back into the running cluster.",
         discussion: """

@@ -7,7 +7,7 @@ import FlotillaInspectCommands
 import FoundationEssentials
 import Glibc
 
-struct LockCommand: AsyncParsableCommand {
+struct LockCommand: AsyncParsableCommand, RedisKeyCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "lock", abstract: "Run a command while holding a lock.",
         discussion: """

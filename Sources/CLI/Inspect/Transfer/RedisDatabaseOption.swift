@@ -36,7 +36,8 @@ package struct RedisDatabasesOption: ParsableArguments {
     package var database: RedisDatabase { if case .one(let database) = redisDb { database } else { .keyspace } }
     /// Every database keeps its number.
     package var isAll: Bool { if case .all = redisDb { true } else { standalone } }
-    package var isGiven: Bool { redisDb != nil || standalone }
+    package var isRedisDbGiven: Bool { redisDb != nil }
+    package var isGiven: Bool { isRedisDbGiven || standalone }
 
     package func validate() throws {
         if standalone, redisDb != nil { throw ValidationError("--standalone means --redis-db all; give only one.") }
