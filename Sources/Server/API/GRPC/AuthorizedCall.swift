@@ -28,7 +28,8 @@ struct AuthorizedCall: Sendable {
         var failure: String?
         if case .failed(let error)? = status {
             // The client repeats these, and nothing was executed.
-            if let code = KvError(carriedBy: error)?.code, [.notLeader, .noLeader, .busy].contains(code) { return }
+            let repeated: [KvError.Code] = [.notLeader, .noLeader, .busy, .unavailable]
+            if let code = KvError(carriedBy: error)?.code, repeated.contains(code) { return }
             failure = error.message
         }
         access.audit.action(name, request: description, by: principal, from: address, result: failure ?? "ok")

@@ -21,6 +21,10 @@ package struct CallRule: Sendable {
         CallRule(permission: .admin, work: .leaderWrite) { try? Request(serializedBytes: $0).jsonString() }
     }
 
+    private static let auditedDocument: CallRule = CallRule(permission: .admin, work: .leaderWrite) {
+        try? Flotilla_V1_HostsDocument(serializedBytes: $0).json
+    }
+
     /// The standard gRPC services. Health is open like /readyz.
     static let health: CallRule = CallRule(permission: .anyone)
     static let reflection: CallRule = user
@@ -81,9 +85,9 @@ package struct CallRule: Sendable {
         "Consistency/HoldLog": node,
 
         "Hosts/List": monitor,
-        "Hosts/Change": audited(Flotilla_V1_HostsDocument.self),
-        "Hosts/Initialize": audited(Flotilla_V1_HostsDocument.self),
-        "Hosts/RunBackupTask": audited(Flotilla_V1_HostsDocument.self),
+        "Hosts/Change": auditedDocument,
+        "Hosts/Initialize": auditedDocument,
+        "Hosts/RunBackupTask": auditedDocument,
         "Hosts/Report": node,
         "Hosts/Identify": node,
         "Hosts/Claim": node,
