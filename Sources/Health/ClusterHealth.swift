@@ -59,7 +59,9 @@ package struct ClusterHealth: Sendable {
             let remedy =
                 observation.awaitsInit
                 ? "for a new cluster, run `flotilla init`; otherwise start or repair the hosts in --join"
-                : "restore the controller, or correct its address"
+                : observation.isManaged
+                    ? "start the hosts that are down; if most of them are lost, see `flotilla host recover --help`"
+                    : "restore the controller, or correct its address"
             add(.controllerUnavailable, "\(effect): \(error)", remedy)
         }
         if let unassigned = observation.map?.shards.count(where: { $0.gid == .none }), unassigned > 0 {

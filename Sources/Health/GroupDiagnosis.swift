@@ -80,10 +80,17 @@ struct GroupDiagnosis {
     }
 
     private var quorumRemedy: String {
-        isManaged
-            ? "start a majority of its hosts; if their disks are lost or outdated, stop the other hosts, and on each run "
-                + "`flotilla host recover --data-dir DIR --lost HOSTS`"
-            : "start a majority of its nodes; if their disks are lost, see `flotilla group recover --help`"
+        guard isManaged else {
+            return "start a majority of its nodes; if their disks are lost, see `flotilla group recover --help`"
+        }
+        guard let mapped = observation.map?.groups[group.gid], group.members.allSatisfy({ $0.status == nil }) else {
+            return "start a majority of its hosts; if their disks are lost or outdated, stop the other hosts, and on "
+                + "each run `flotilla host recover --data-dir DIR --lost HOSTS`"
+        }
+        return mapped.hasReported
+            ? "start its hosts; if all their disks are lost, run `flotilla controller give-up \(group.gid) --lose-data`"
+                + ", and restore its keys as in docs/operations/backup.md"
+            : "it holds no data, and placement reassigns its shards after a minute; see `flotilla host list`"
     }
 
     /// A shard that takes most of the used space on a filling disk. Placement cannot divide it.
@@ -184,7 +191,10 @@ struct GroupDiagnosis {
 
     private func outage(at address: String) -> (text: String, remedy: String) {
         if let host = host(of: address) {
-            let rebuild = "`flotilla host resume --wait` waits until it is rebuilt"
+            let rebuild =
+                group.leader == nil
+                ? "it can be rebuilt only when its group has a leader"
+                : "`flotilla host resume --wait` waits until it is rebuilt"
             if observation.hosts?.host(at: host.address)?.id != host.id {
                 return ("it was lost with the directory of host \(host.address)", rebuild)
             }

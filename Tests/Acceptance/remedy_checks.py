@@ -12,7 +12,7 @@ from pathlib import Path
 from checks import check
 from gateway_checks import PlainRedis, expect, get
 from harness import PROGRAM, own_mounts, require, wait_for
-from managed_cluster import ManagedCluster, one_host
+from managed_cluster import ManagedCluster, one_host, two_groups
 from readiness_checks import frozen, wait_ready
 
 
@@ -179,3 +179,25 @@ def hosts_record_events_and_rates_without_a_viewer(engine):
         require({"leader", "node-lost"} <= kinds, kinds)
         history = json.loads(get(host, "/api/history")[1])
         require(len(history["times"]) >= 3 and any(history["series"]["operations.get"]), history)
+
+
+@check(["mixed"], waits=True)
+def lost_group_of_managed_hosts_is_reloaded_from_a_backup(engine):
+    with two_groups(engine, shards=4).up() as cluster:
+        keys = dict.fromkeys("abcd", "value")
+        cluster.put_many(list(keys.items()))
+        backup = os.path.join(cluster.path, "backup")
+        cluster.run("backup", "create", "--out", backup)
+        [lost] = [host for host in cluster.overview()["hosts"] if len(host["replicas"]) == 1]
+        next(host for host in cluster.hosts if host.address == lost["address"]).crash()
+        gid = str(lost["replicas"][0]["groupId"])
+
+        command = remedy(cluster, "noLeader")
+        expect(command, ["controller", "give-up", gid, "--lose-data"])
+        cluster.run(*command)
+        expect(remedy(cluster, "noLeader"), ["host", "list"])
+        cluster.run("snapshot", "restore", "--from", backup, "--in-place", "--only-group", gid, timeout=180)
+
+        expect(cluster.contents(), keys)
+        cluster.run("host", "remove", lost["id"])
+        wait_for("health", lambda: cluster.cli("health")[0] == 0)

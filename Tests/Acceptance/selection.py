@@ -14,6 +14,7 @@ FULL_ONLY = {
     "deployment_guide_supports_security_and_dashboard_pages",
     "every_missing_or_truncated_file_gives_all_data_or_a_clear_error",
     "full_disk_is_freed_by_concurrent_prefix_deletes_of_long_keys",
+    "lost_group_of_managed_hosts_is_reloaded_from_a_backup",
     "package_tarball_runs_without_swift_or_engine_libraries",
     "sidekiq_finishes_every_job_after_an_import_from_redis",
     "sidekiq_keeps_every_job_through_a_crash_and_a_migration",

@@ -30,10 +30,14 @@ def status_follows_data_backups_and_a_killed_host(engine):
         require(len(text.splitlines()) <= 24, text)
         require(json.loads(get(cluster.host, "/api/hosts")[1])["backup"]["ageSeconds"] < 600, "no age")
 
+        members = cluster.json("group", "member", "list", "--gid", "100", "--node", cluster.host.address)
+        expect({member["address"] for member in members}, set(cluster.query()["groups"]["100"]))
+        cluster.run("group", "transfer-leader", "--gid", "100", "--to", cluster.hosts[2].address)
         cluster.hosts[2].crash()
 
         hosts = json.loads(cluster.cli("status", "-w", "json")[1])["hosts"]
-        expect([host["status"] for host in hosts].count("down"), 1)
+        down = [host for host in hosts if host["status"] == "down"]
+        expect([[replica["leader"] for replica in host["replicas"]] for host in down], [[False, False]])
 
         def reports_loss():
             code, out, _ = cluster.cli("status")
@@ -42,7 +46,7 @@ def status_follows_data_backups_and_a_killed_host(engine):
         wait_for("the loss in the status", reports_loss, 60)
         cluster.hosts[1].crash()
         code, out, _ = cluster.cli("status", "--timeout", "1s")
-        require(code == 69 and b"keys" not in out and b"remedy: " in out, out)
+        require(code == 69 and out.startswith(b"the controller is unavailable\n") and b"host recover" in out, out)
         cluster.host.crash()
         code, out, error = cluster.cli("status", "--timeout", "1s")
         require((code, out) == (69, b"") and "no host responds" in error, error)
@@ -57,6 +61,7 @@ def default_log_is_short_and_backups_need_only_a_host_address(engine):
         logs = [host.log_text() for host in cluster.hosts]
         require(all(" started: gRPC" in log and "dashboard" in log for log in logs), logs)
         require(any("user remove" in line and "ann" in line for line in "".join(logs).splitlines()), logs)
+        require(r'request="{\"json' not in "".join(logs), logs)
         require(sum(len(log.splitlines()) for log in logs) <= 24, "".join(logs))
 
         def path(name):
@@ -64,6 +69,8 @@ def default_log_is_short_and_backups_need_only_a_host_address(engine):
 
         cluster.run("backup", "create", "--out", path("backup"))
         expect(cluster.run("snapshot", "get", path("backup"), "city"), b"Lisbon\n")
+        report = cluster.run("snapshot", "inspect", path("backup")).decode()
+        require(report.count(" serving ") == 1 and "DECIDED" not in report and "empty shards: " in report, report)
         code, _, error = cluster.cli("snapshot", "save", "--out", path("none"))
         require(code == 1 and "--group (groups: 100, 101)" in error, error)
         expect(cluster.cli("snapshot", "save", "--group", "7", "--out", path("none"))[0], 2)
@@ -71,3 +78,13 @@ def default_log_is_short_and_backups_need_only_a_host_address(engine):
         cluster.run("snapshot", "save", "--group", "100", "--endpoints", cluster.host.address, "--out", path("100"))
         cluster.run("snapshot", "save", "--group", "101", "--endpoint", cluster.host.address, "--out", path("101"))
         expect(b"".join(cluster.run("snapshot", "keys", path(name)) for name in ("100", "101")), b"city\n")
+
+        password = path("password")
+        with open(password, "w") as file:
+            file.write("a long password")
+        cluster.run("user", "add", "admin", "--role", "admin", "--no-password")
+        cluster.run("user", "add", "bob", "--role", "readonly", "--new-password-file", password)
+        cluster.run("auth", "enable")
+        for command in ("kv hotkeys", "controller moves", "kv delete --prefix c --yes"):
+            code, out, error = cluster.cli(*command.split(), "--user", "bob", "--password-file", password)
+            require((code, out) == (1, b"") and all("permission" in line for line in error.splitlines()), error)

@@ -103,7 +103,8 @@ import Testing
         #expect(hint("kv cas k a -b --timeout 5")?.hasPrefix("If -b") == true)
         for words in [
             "kv put -- k -v", "kv put k", "kv put k v --timeout nan", "kv put k v -w xml", "kv put k -",
-            "kv get --endpoints=a", "kv scan -x", "controller move -1 100", "kv",
+            "kv get --endpoints=a", "kv scan -x", "controller move -1 100", "kv", "kv put --ttl 10min k v",
+            "kv cas k v --if-version x", "kv get --follower-reads",
         ] {
             #expect(hint(words) == nil, "\(words)")
         }

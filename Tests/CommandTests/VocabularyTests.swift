@@ -55,7 +55,8 @@ import Testing
     @Test(arguments: [
         ("stauts", "flotilla status"), ("stat", "flotilla status"), ("get city", "flotilla kv get"),
         ("kv gte city", "flotilla kv get"), ("hosts list", "flotilla host"), ("KV get", "flotilla kv"),
-        ("group member replce 1", "flotilla group member replace"),
+        ("group member replce 1", "flotilla group member replace"), ("kv set a b", "flotilla kv put"),
+        ("kv rm a", "flotilla kv delete"), ("user delete ann", "flotilla user remove"),
     ])
     func mistypedSubcommandGetsSuggestion(line: String, suggestion: String) throws {
         let text = try #require(CommandHelp.unknownSubcommand(in: line.split(separator: " ").map(String.init)))

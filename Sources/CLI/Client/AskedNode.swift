@@ -1,3 +1,4 @@
+internal import ArgumentParser
 import Client
 import FlotillaCommandSupport
 package import FoundationEssentials
@@ -14,6 +15,13 @@ package struct AskedNode {
     package var refusal: String?
     /// Why there is no status. A running node may lack the users and roles to authorize the call.
     package var failure: String?
+}
+
+extension [AskedNode] {
+    /// Ends the command if a node refused it. `nodeStatuses` has printed the cause.
+    package func throwRefusal() throws {
+        if contains(where: { $0.refusal != nil }) { throw Exit.failed }
+    }
 }
 
 extension ClusterOptions {

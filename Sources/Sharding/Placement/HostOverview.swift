@@ -23,7 +23,7 @@ package struct HostOverview: Sendable, Equatable, Codable {
         package let id: UInt64
         package let address: String
         package let state: ManagedReplica.State
-        package let leader: Bool
+        package var leader: Bool
         package let engine: String?
         package let problem: String?
     }

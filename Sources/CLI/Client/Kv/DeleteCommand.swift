@@ -6,7 +6,7 @@ import FlotillaInspectCommands
 internal import Glibc
 internal import Keyspace
 
-struct DeleteCommand: AsyncParsableCommand {
+struct DeleteCommand: AsyncParsableCommand, RedisKeyCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "delete", abstract: "Delete a key, or all keys with a prefix; exit code 2 if there was none.",
         discussion: """
@@ -105,7 +105,9 @@ struct DeleteCommand: AsyncParsableCommand {
                 bar.show(0, of: 0, "deleted \(deleted) keys")
             }
         } catch {
-            note("flotilla: the deletion stopped after at least \(Self.keys(deleted)); it is safe to repeat")
+            if deleted > 0 || error.code != .failedPrecondition {
+                note("flotilla: the deletion stopped after at least \(Self.keys(deleted)); it is safe to repeat")
+            }
             throw error
         }
     }

@@ -6,7 +6,7 @@ import FlotillaInspectCommands
 internal import Keyspace
 
 extension KvVerb {
-    struct HotKeys: AsyncParsableCommand {
+    struct HotKeys: AsyncParsableCommand, RedisKeyCommand {
         static let configuration = CommandConfiguration(
             commandName: "hotkeys", abstract: "List the most frequently requested keys.",
             discussion: """
@@ -31,7 +31,9 @@ extension KvVerb {
             let leaders = nodes.compactMap(\.status).filter { $0.role == .leader }
             let silent = Set(map.groups.keys).subtracting(leaders.map(\.gid)).sorted()
             if !silent.isEmpty {
+                if leaders.isEmpty { try nodes.throwRefusal() }
                 note("flotilla: no leader of group \(silent.map(\.description).joined(separator: ", ")) responds")
+                if leaders.isEmpty { throw Exit.unavailable }
             }
             let found = leaders.flatMap { leader in leader.hotKeys.map { (gid: leader.gid, hot: $0) } }
                 .filter { $0.hot.key.starts(with: redis.database.prefix) }

@@ -168,8 +168,13 @@ struct MemberVerb: AsyncParsableCommand {
 
         /// A node of the group that answers.
         func address() async throws -> String {
-            if let node { return node }
-            guard let gid else { return "" }
+            guard let gid, gid != .controller || node == nil else { return node ?? "" }
+            var cluster = cluster
+            if let node {
+                let status = try? await cluster.makeStatusClient().node(node)
+                guard status?.engine == NodeStatus.gatewayEngine else { return node }
+                cluster.endpoints = node
+            }
             let client = cluster.makeController()
             let config = try await report { () throws(ClientError) in try await client.query() }
             guard let group = config.map.groups[gid] else {

@@ -26,6 +26,7 @@ extension ControllerVerb {
                 }
                 return await tasks.reduce(into: []) { $0 += $1 }
             }
+            if nodes.allSatisfy({ $0.status == nil }) { try nodes.throwRefusal() }
             let output = MovesOutput(config.map, nodes, last: last)
             if cluster.format == .json { return try writeJSON(output) }
             try StandardOutput.write(output.text)

@@ -5,13 +5,6 @@ import FlotillaCommandSupport
 import FoundationEssentials
 internal import Keyspace
 
-extension [AskedNode] {
-    /// Ends the command if a node refused it. `nodeStatuses` has printed the cause.
-    func throwRefusal() throws {
-        if contains(where: { $0.refusal != nil }) { throw Exit.failed }
-    }
-}
-
 /// eRaft's names; a node that doesn't take part yet follows.
 func roleName(_ role: NodeStatus.Role) -> String {
     role == .unknown ? NodeStatus.Role.follower.rawValue : role.rawValue

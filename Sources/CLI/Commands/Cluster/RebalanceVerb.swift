@@ -120,10 +120,10 @@ extension ControllerVerb {
         private func look(_ map: ShardMap) async throws -> [NodeStatus] {
             var nodes: [NodeStatus] = []
             for (gid, group) in map.groups.sorted(by: { $0.key < $1.key }) {
-                let found = await cluster.nodeStatuses(group.addresses, gid: gid).compactMap(\.status).filter {
-                    $0.gid == gid
-                }
+                let asked = await cluster.nodeStatuses(group.addresses, gid: gid)
+                let found = asked.compactMap(\.status).filter { $0.gid == gid }
                 guard found.contains(where: { $0.role == .leader }) else {
+                    try asked.throwRefusal()
                     note(
                         "flotilla: no leader of group \(gid) answers, so its load is unknown; nothing is moved")
                     throw Exit.unavailable

@@ -18,6 +18,7 @@ struct StatusOutput: Encodable {
     private struct Contents: Encodable {
         let keys: UInt64
         let keysEstimated: Bool
+        /// The engines' estimate for one copy. It includes deleted data until a compaction.
         let bytes: UInt64
         let shards: Int
         /// The shards that no leader has reported. `keys` and `bytes` exclude them.
@@ -58,7 +59,13 @@ struct StatusOutput: Encodable {
             let own = members.filter { member in host.replicas.contains { $0.address == member.address } }
             let free = own.compactMap(\.status).filter { $0.storageCapacity > 0 }.map(\.storageFree).min()
             let status = downHosts.contains(host.address) ? .down : host.status
-            return Host(address: host.address, status: status, freeBytes: free, replicas: host.replicas)
+            // The hosts' reports to the controller are a few seconds old.
+            let replicas = host.replicas.map { replica in
+                var observed = replica
+                observed.leader = health.groups.contains { $0.leader?.address == replica.address }
+                return observed
+            }
+            return Host(address: host.address, status: status, freeBytes: free, replicas: replicas)
         }
         placement = listing?.overview.activities
         data = map.map { Self.contents(of: $0, health.groups) }
@@ -87,7 +94,8 @@ struct StatusOutput: Encodable {
     }
 
     var text: String {
-        let verdict = (healthy ? "healthy\n" : "degraded\n") + (problems + warnings).map(\.text).joined()
+        let headline = data == nil ? "the controller is unavailable" : healthy ? "healthy" : "degraded"
+        let verdict = headline + "\n" + (problems + warnings).map(\.text).joined()
         guard let data else { return verdict }
         let version = builds.joined(separator: " and ") + (clusterVersion.map { ", cluster version \($0)" } ?? "")
         let rows = [
@@ -107,8 +115,10 @@ struct StatusOutput: Encodable {
             ]
             return cells.map { $0.isEmpty ? "-" : $0 }
         }
-        // The problems include the waits.
-        let changes = (placement ?? []).filter { !$0.waiting }.map { $0.line + "\n" }
+        // The problems include the waits, and migrations have their own row.
+        let changes = (placement ?? []).filter { !$0.waiting && !$0.text.hasPrefix("migrating ") }.map {
+            $0.line + "\n"
+        }
         return tableText(["HOST", "STATUS", "ENGINE", "DISK FREE", "REPLICAS (* leader)"], rows) + changes.joined()
     }
 
@@ -116,8 +126,8 @@ struct StatusOutput: Encodable {
         let qualifier = data.uncountedShards > 0 ? "at least " : data.keysEstimated ? "about " : ""
         let keys = qualifier + counted(Int(clamping: data.keys), "key")
         let gap = data.uncountedShards > 0 ? "; \(counted(data.uncountedShards, "shard")) could not be counted" : ""
-        return "\(keys), \(humanBytes(data.bytes)), in \(counted(data.shards, "shard")) and "
-            + counted(data.groups, "group") + gap
+        return "\(keys) in \(counted(data.shards, "shard")) and \(counted(data.groups, "group")), "
+            + "using about \(humanBytes(data.bytes)) of storage" + gap
     }
 
     private var migrationsText: String {
@@ -127,7 +137,7 @@ struct StatusOutput: Encodable {
 
     private var backupText: String {
         guard let backupSchedule else { return "not recorded for hand-run nodes" }
-        guard backupSchedule != "none" else { return "no schedule; see `flotilla backup schedule --help`" }
+        guard backupSchedule != "none" else { return "not tracked without a `flotilla backup schedule`" }
         let last = lastBackup.map { "\(timeText($0.startedAtMs)), \($0.location)" } ?? "none yet"
         return last + (lastBackup?.consistent == false ? " (inconsistent)" : "")
             + (backupSchedule == "paused" ? "; the schedule is paused" : "")

@@ -2,6 +2,8 @@ import ArgumentParser
 import Client
 import FlotillaClientCommands
 import FlotillaCommandSupport
+import FlotillaHost
+import FlotillaPlacement
 internal import Keyspace
 
 struct TransferLeaderCommand: AsyncParsableCommand {
@@ -11,7 +13,7 @@ struct TransferLeaderCommand: AsyncParsableCommand {
             --gid 0 selects the controller. Leader balancing may move the leadership again, unless the nodes run with \
             --no-leader-balancing.
 
-            Example: flotilla group transfer-leader --gid 100 --to 2
+            Example: flotilla group transfer-leader --gid 100 --to db2:5000
             """)
 
     @OptionGroup var group: MemberVerb.Target
@@ -35,7 +37,8 @@ struct ControllerTransferLeaderCommand: AsyncParsableCommand {
 }
 
 struct SuccessorOption: ParsableArguments {
-    @Option(help: "The new leader's ID or HOST:PORT (default: the most up-to-date other voter).") var to: String?
+    @Option(help: "The new leader's host, HOST:PORT, or its ID (default: the most up-to-date other voter).")
+    var to: String?
 
     fileprivate func transfer(_ gid: GroupID?, via addresses: [String], _ cluster: ClusterOptions) async throws {
         let nodes: [AskedNode] = await cluster.resolvedStatuses(addresses)
@@ -48,7 +51,10 @@ struct SuccessorOption: ParsableArguments {
             throw ClientError(
                 .unavailable, "no leader is known at \(addresses.joined(separator: ", ")); see `flotilla health`")
         }
-        let target: NodeStatus.Member? = status.members.first { $0.address == to || String($0.id) == to }
+        var target = status.members.first { $0.address == to || String($0.id) == to }
+        if let to, target == nil, let host = try? await cluster.makeController().hosts()?.host(at: to) {
+            target = status.members.first { member in host.replicas.contains { $0.address == member.address } }
+        }
         if let to, target == nil {
             let members: String = status.members.map { "\($0.id) (\($0.address))" }.joined(separator: ", ")
             throw ClientError(.notFound, "\(to) is not a member; the members are \(members)")

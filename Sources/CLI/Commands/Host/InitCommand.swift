@@ -60,9 +60,7 @@ struct InitCommand: AsyncParsableCommand {
         }
         if let location = request.from { note("verifying and restoring \(location)") }
         if enableAuth {
-            note(
-                "authentication is enabled last; if init ends early, use `flotilla user add NAME` and `flotilla auth enable`"
-            )
+            note("if init is interrupted, finish with `flotilla user add NAME` and `flotilla auth enable`")
         }
         let listing = try await waitUntilReady(after: initialize())
         if adopt != nil { note("point all clients at the hosts, then run `flotilla host resume --wait`") }

@@ -4,6 +4,11 @@ import ArgumentParser
 package enum CommandHelp {
     /// The share of differing letters up to which two names count as similar.
     private static let distanceMax: Double = 0.34
+    /// Names that Redis and other tools use for our subcommands.
+    private static let synonyms: [String: [String]] = [
+        "put": ["set"], "scan": ["keys", "list", "ls"], "list": ["ls"], "delete": ["remove", "rm"],
+        "remove": ["delete", "del", "rm"],
+    ]
 
     /// An option's first long name is its current spelling. The others remain for released scripts.
     package static func hidingAliases(in help: String) -> String {
@@ -49,7 +54,7 @@ package enum CommandHelp {
     }
 
     private static func distance(_ typed: String, _ name: String) -> Double {
-        if !typed.isEmpty, name.hasPrefix(typed) { return 0 }
+        if !typed.isEmpty, name.hasPrefix(typed) || synonyms[name]?.contains(typed) == true { return 0 }
         return Double(Array(name).difference(from: Array(typed)).count) / Double(name.count + typed.count)
     }
 

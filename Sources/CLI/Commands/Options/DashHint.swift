@@ -6,9 +6,11 @@ package enum DashHint {
     ]
     private static let takeValues: Set = [
         "--endpoints", "--write-out", "-w", "--timeout", "--certs-dir", "--tls-ca", "--tls-cert", "--tls-key", "--user",
-        "--password-file", "--redis-db", "--prefix",
+        "--password-file", "--redis-db", "--prefix", "--ttl", "--if-version",
     ]
-    private static let flags: Set = ["--absent", "--remove", "--yes", "--help", "-h", "--version"]
+    private static let flags: Set = [
+        "--absent", "--remove", "--yes", "--follower-reads", "--help", "-h", "--version",
+    ]
 
     /// - Parameter words: the program's arguments, which it couldn't read.
     /// - Returns: `nil` where none of them looks like such a key or value.

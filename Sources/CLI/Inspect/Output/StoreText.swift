@@ -91,13 +91,15 @@ struct StoreText {
 
     private func shards(_ shards: [GroupReport.ShardReport], of count: Int?) -> String {
         guard let count, !shards.isEmpty else { return "  no shards\n" }
-        let wide = shards.contains { $0.contents != nil }
+        let wide = report.summary != nil
         var table = TableText(
             header: ["SHARD", "STATE", "EPOCH", "SESSIONS"]
                 + (wide ? ["KEYS", "BYTES", "MIN KEY", "MAX KEY", "CONTENT HASH"] : []),
             right: wide ? [0, 2, 3, 4, 5] : [0, 2, 3], indent: "  ")
         let gone = shards.filter { $0.state == "gone" }.map(\.shard)
-        let empty = shards.filter { $0.state == "serving" && $0.contents?.keys == 0 && $0.sessions == 0 }.map(\.shard)
+        // A backup has no family for a shard without rows.
+        let empty = shards.filter { $0.state == "serving" && $0.sessions == 0 && wide && $0.contents?.keys ?? 0 == 0 }
+            .map(\.shard)
         for shard in shards where !gone.contains(shard.shard) && !empty.contains(shard.shard) {
             let state =
                 shard.movesTo.map { "frozen, to \($0) under \(shard.moveEpoch.map { "\($0)" } ?? "?")" } ?? shard.state
@@ -134,11 +136,15 @@ struct StoreText {
     }
 
     private func decisions(_ decisions: [GroupReport.DecisionReport]) -> String {
-        TableText(
-            header: ["DECIDED SHARD", "EPOCH", "DECISION", "CONTENT HASH"],
-            rows: decisions.map { ["\($0.shard)", "\($0.epoch)", $0.decision, $0.contentHash ?? "-"] }, right: [0, 1],
-            indent: "  "
-        ).text
+        let empty = decisions.filter { $0.decision == "activated" && $0.contentHash == ContentHash().description }
+            .map(\.shard)
+        let rows = decisions.filter { !empty.contains($0.shard) }.map {
+            ["\($0.shard)", "\($0.epoch)", $0.decision, $0.contentHash ?? "-"]
+        }
+        let table = TableText(
+            header: ["DECIDED SHARD", "EPOCH", "DECISION", "CONTENT HASH"], rows: rows, right: [0, 1], indent: "  ")
+        return (rows.isEmpty ? "" : table.text)
+            + (empty.isEmpty ? "" : "  arrived empty: \(rangesText(empty.map(\.index)))\n")
     }
 
     private func map(_ map: ShardMapReport) -> String {
