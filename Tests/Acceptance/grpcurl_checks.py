@@ -9,7 +9,7 @@ import subprocess
 from checks import check
 from harness import ROOT, Cluster, Unsupported, require, wait_for
 
-GRPCURL = shutil.which("grpcurl") or shutil.which("grpcurl", path=os.path.join(ROOT, ".build-tools/bin"))
+GRPCURL = shutil.which("grpcurl") or shutil.which("grpcurl", path=os.path.join(ROOT, ".build-grpcurl/bin"))
 
 
 def text(content):
