@@ -1,6 +1,6 @@
 package import Engines
 internal import FlotillaCommandSupport
-internal import FoundationEssentials
+package import FoundationEssentials
 internal import Glibc
 internal import Synchronization
 
@@ -18,14 +18,16 @@ package final class BackupStaging: Sendable {
 
     /// Deletes what killed processes have left.
     ///
-    /// - Parameter dataDirectory: `nil` outside a host.
-    package init(dataDirectory: String? = nil) {
+    /// - Parameters:
+    ///   - dataDirectory: `nil` outside a host.
+    ///   - id: names the directory.
+    package init(dataDirectory: String? = nil, id: UUID = UUID()) {
         self.dataDirectory = dataDirectory
         let environment = ProcessInfo.processInfo.environment
         let choices = [environment[Self.variable], dataDirectory, environment["TMPDIR"]].compactMap(\.self)
         // rclone would take a relative path with a colon for a remote.
         let parent = URL(fileURLWithPath: choices.first { !$0.isEmpty } ?? "/tmp").path
-        path = "\(parent)/\(Self.prefix)\(UUID())"
+        path = "\(parent)/\(Self.prefix)\(id)"
         for name in directoryEntries(parent) ?? [] where name.hasPrefix(Self.prefix) {
             let other = "\(parent)/\(name)"
             var status = stat()

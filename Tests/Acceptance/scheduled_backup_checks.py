@@ -106,16 +106,19 @@ def interrupt_restore(cluster):
         command = ["ps", "-ww", "-o", "args=", "--ppid", str(cluster.host.pid)]
         return b"restoreKeys" in subprocess.run(command, capture_output=True, check=False).stdout
 
+    def staged():
+        return list(Path(cluster.host.directory).glob("flotilla-staging-*"))
+
     with subprocess.Popen([PROGRAM, "backup", "restore", "--rate", "0.5"], stderr=subprocess.PIPE,
                           env=cluster.environment()) as restore:
         try:
-            wait_for("the worker", workers)
+            wait_for("the download", lambda: workers() and staged())
             restore.terminate()
             error = restore.communicate(timeout=30)[1]
         finally:
             restore.kill()
     require(restore.returncode == 143 and b"with the location s3://" in error, error)
-    wait_for("the worker to end", lambda: not workers(), 30)
+    wait_for("the worker and its files to go", lambda: not workers() and not staged(), 30)
 
 
 @check(["rocksdb"])

@@ -38,6 +38,7 @@ struct BackupJob: Codable, Sendable {
     let dataDirectory: String
     /// It is checked first.
     var target: BackupTarget?
+    var stagingID: UUID = UUID()
 
     private var timeLimit: Duration {
         switch operation {
@@ -50,10 +51,16 @@ struct BackupJob: Codable, Sendable {
     /// The worker's command line.
     func words() throws -> [String] { ["backup", "worker", try jsonText(self, isPretty: false)] }
 
+    func makeStaging() -> BackupStaging { BackupStaging(dataDirectory: dataDirectory, id: stagingID) }
+
     /// Cancellation stops the worker.
     func run<Value: Decodable>(returning: Value.Type) async throws -> Value {
         let exit = Wakeup()
         let worker = try SupervisedProcess(words()) { exit.signal() }
+        defer {
+            // A worker that was stopped or killed has left its temporary files.
+            if worker.child.exitCode != 0 { try? HostThread.detach(name: "staging") { makeStaging().remove() } }
+        }
         let deadline = ContinuousClock.now + timeLimit
         var output: [UInt8] = []
         while worker.child.isRunning, !Task.isCancelled, .now < deadline, output.count <= Self.outputBytesMax {

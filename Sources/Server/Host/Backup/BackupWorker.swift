@@ -30,7 +30,7 @@ package struct BackupWorker {
             _ = try? StandardInput.read()
             stop()
         }
-        let worker = BackupWorker(job: job, staging: BackupStaging(dataDirectory: job.dataDirectory))
+        let worker = BackupWorker(job: job, staging: job.makeStaging())
         defer { worker.staging.remove() }
         try writeJSON(worker.execute(), isPretty: false)
     }
