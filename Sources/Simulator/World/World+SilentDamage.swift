@@ -34,12 +34,23 @@ extension World {
 
     func hasDispute(_ node: Int) -> Bool { nodes[node].process?.integrity.hasDispute == true }
 
+    /// Damage is a fault until it is repaired, so the default healing time of pending migrations starts then.
+    private mutating func postponeEndAfterRepair() {
+        let end = now + Options(seed: 0).healingTime
+        guard isHealed, maps.last?.moves.isEmpty == false, end > options.faultyTime + options.healingTime else {
+            return
+        }
+        options.healingTime = end - options.faultyTime
+        queue.schedule(.end, at: end)
+    }
+
     /// Injects damage, and checks a process's findings and repairs, for as long as it runs.
     mutating func observeConsistency(on node: Int, repairs: UInt64 = 0, wasPaused: Bool = false) {
         after(Self.consistencyInterval, on: node) { world in
             guard !world.isEnding, let counts = world.nodes[node].process?.integrity.counts else { return }
             let new = Int(counts.repairs - repairs)
             if wasPaused { world.report.snapshotRepairs += new } else { world.report.repairs += new }
+            if new > 0 { world.postponeEndAfterRepair() }
             let isPaused = world.nodes[node].shell?.driver.waitsFor == SnapshotRepair.waitName
             world.observeConsistency(on: node, repairs: counts.repairs, wasPaused: isPaused)
             guard try world.activeVersion(node).supports(.consistencyChecks) else { return }

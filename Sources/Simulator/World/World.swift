@@ -106,7 +106,7 @@ public struct World {
     /// Raised by a check.
     struct Violation: Error { var sentence: String }
 
-    let options: Options
+    var options: Options
     let knobs: Knobs
     var random: SplitMix64
     var now: UInt64 = 0
@@ -267,6 +267,7 @@ public struct World {
             (now, outbox.now, outbox.isCalm) = (time, time, isCalm)
             report.events += 1
             if case .end = event {
+                if now < options.faultyTime + options.healingTime { continue }
                 // At that pace a follower gains nothing on its leader before the clients have stopped.
                 guard now == options.faultyTime + options.healingTime,
                     watches.isCatchingUp || knobs.isSlow && (awaitsReply || isAnybodyBehind)
