@@ -91,7 +91,13 @@ extension World {
                 try world.live(node) { $0.heard(found, from: founder, now: now) }
             }
         case .write(let record, let founds):
-            if record != groups[nodes[node].group].record {
+            let gid = nodes[node].group
+            if founds, groups[gid].founders == 1, var member = groups[gid].record?.membership.members.first {
+                // Its host may have changed its address since the group was planned.
+                member.address = nodes[node].address
+                groups[gid].record?.membership = Membership(members: [member])
+            }
+            if record != groups[gid].record {
                 try violate("\(nodes[node].name) takes a record that differs from its group's bootstrap record")
             }
             let layout = try FamilyTable(engine: nodes[node].engine).layout(of: record.gid)
