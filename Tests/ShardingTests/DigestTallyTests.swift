@@ -43,6 +43,22 @@ import Testing
         #expect(disputes.scopes.count == remaining)
     }
 
+    /// Replica 0 runs two passes.
+    @Test(
+        arguments: [
+            ("A!-", "Aa-", true), ("A!-", "A-a", false), ("AA!-", "AA-a", false), ("A!-", "A!a", true),
+            ("AB-", "A-a", true), ("!A-", "-Aa", true), ("A!!", "A!-", true), ("AB!", "A--", true),
+        ])
+    func anUnreadableCopyIsNotDisputedWhileItsReplicaIsAbsent(first: String, second: String, remains: Bool) {
+        var disputes = Disputes()
+        for copies in [first, second] {
+            var pass = ConsistencyPass(on: 0)
+            disputes.record(pass.record(tally(copies), at: 1))
+            disputes.record(pass)
+        }
+        #expect(disputes.scopes.isEmpty != remains)
+    }
+
     @Test func trustDecidesOnlyWithoutAMajority() {
         #expect(tally("ABC").mismatches(trusting: 0).first?.outvoted == [1, 2])
         #expect(tally("ABB").mismatches(trusting: 0).first?.outvoted == [0])

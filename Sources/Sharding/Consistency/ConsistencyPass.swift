@@ -6,7 +6,7 @@ package import RaftLog
 ///
 /// The first range covers the start of every scope, which is all of a small group.
 package struct ConsistencyPass: Sendable {
-    private let own: ReplicaID
+    let own: ReplicaID
     private let trustsOwnCopy: Bool
     private let rangeBytes: Int
     /// Scopes take turns, so a large shard does not delay the others.

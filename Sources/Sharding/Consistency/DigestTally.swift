@@ -28,6 +28,8 @@ package struct DigestTally: Sendable {
         package var outvoted: [ReplicaID]
         /// Set if an operator's choice decided, rather than a majority.
         package var trusted: ReplicaID?
+        /// The replicas that cannot read their copies, if none is outvoted and the readable copies agree.
+        package var unreadable: [ReplicaID] = []
     }
 
     /// The reason to copy a replica's data, which sets the evidence that is needed.
@@ -87,7 +89,9 @@ package struct DigestTally: Sendable {
             guard let trusted, digests[trusted]?.isUnverified == false, let right = digests[trusted]?[scope],
                 !right.isDamaged
             else {
-                return Mismatch(scope: scope, outvoted: [])
+                let unreadable = digests.filter { $1[scope].isDamaged }.keys.sorted()
+                let isConflict = copies.count { !$0.isDamaged } > 1
+                return Mismatch(scope: scope, outvoted: [], unreadable: isConflict ? [] : unreadable)
             }
             return Mismatch(scope: scope, outvoted: others(than: right), trusted: trusted)
         }

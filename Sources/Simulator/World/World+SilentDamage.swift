@@ -122,20 +122,9 @@ extension World {
         }
     }
 
-    /// One voter has a flipped bit, and the host of another was destroyed before the repair.
-    private func isLastIntactCopy(_ node: Int) -> Bool {
-        guard isManaged, now > options.faultyTime + 10_000, !silentDamage.flipped.contains(node), hasDispute(node),
-            let members = managed.registry[group: nodes[node].group]?.replicas.filter({ $0.state == .member })
-        else { return false }
-        return members.contains { silentDamage.flipped.contains(self.node(of: $0)) }
-            && managed.machines.contains { machine in
-                machine.isDestroyed && members.contains { $0.host == machine.report.id }
-            }
-    }
-
     /// The operator resolves a dispute in favour of an undamaged replica.
     private mutating func resolveDispute(on node: Int) {
-        guard hasSilentDamage(nodes[node].group) || isLastIntactCopy(node), !silentDamage.affects(node),
+        guard hasSilentDamage(nodes[node].group), !silentDamage.affects(node),
             now > silentDamage.trustedAt + 500,
             groups[nodes[node].group].nodes.contains(where: hasDispute), let process = nodes[node].process
         else { return }

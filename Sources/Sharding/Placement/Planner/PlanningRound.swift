@@ -163,10 +163,7 @@ struct PlanningRound {
         }
     }
 
-    /// The host is down, and was removed or has been restarted on an empty directory.
-    func isGone(_ host: ManagedHost) -> Bool {
-        isDown(host) && (host.state == .removed || usableHosts.contains { $0.address == host.address })
-    }
+    func isGone(_ host: ManagedHost) -> Bool { planner.isGone(host, in: registry, now: now) }
 
     /// The hosts that are expected to serve, and how many of them are down.
     var outage: (down: Int, total: Int) {
