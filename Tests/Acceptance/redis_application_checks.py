@@ -57,9 +57,10 @@ def run_application(name, engine, count=2000):
         producer = ["ruby", "jobs.rb"] if name == "sidekiq" else [sys.executable, "-c", "import jobs; jobs.produce()"]
         with (
             open(acknowledged, "wb") as output,
-            started(WORKERS[name], path / "worker.log", env=environment),
+            contextlib.ExitStack() as worker,
             started(producer, path / "producer.log", env=environment, stdin=subprocess.PIPE, stdout=output) as process,
         ):
+            worker.enter_context(started(WORKERS[name], path / "worker.log", env=environment))
 
             def enqueue(part):
                 before = len(done.read_text()) if part else 0
@@ -87,6 +88,11 @@ def run_application(name, engine, count=2000):
             process.stdin.close()
             require(process.wait(600) == 0, "the producer failed")
             cluster.wait_settled()
+            if name == "dramatiq":
+                # A job whose fetch has timed out stays assigned to its worker until that worker dies.
+                worker.close()
+                recovering = {**environment, "RECOVERS": "1"}
+                worker.enter_context(started(WORKERS[name], path / "successor.log", env=recovering))
             wait_for("every acknowledged job", lambda: require(not (left := missing()), f"{left}") is None, 600)
         enqueued, runs = len(acknowledged.read_text().split()), done.read_text().split()
         require(enqueued == count, f"only {enqueued} of {count} jobs were acknowledged")

@@ -65,6 +65,13 @@ def rolling_restart_loses_no_job(engine):
                 popped.append(reply[2])
             return reply != b"(closed)"
 
+        def consume_by_script(line):
+            time.sleep(0.005)
+            reply = line.ask("EVAL", "return redis.call('RPOP', KEYS[1]) or 0", 1, "q")
+            if reply[:1] == b"$":
+                popped.append(reply)
+            return reply != b"(closed)"
+
         def repeat(step, node, done):
             while not done.wait(0.02):
                 with contextlib.suppress(OSError), Line(node.resp_port, 60) as line:
@@ -72,7 +79,8 @@ def rolling_restart_loses_no_job(engine):
                         pass
 
         producers = [pool.submit(repeat, produce, node, produced) for node in nodes]
-        workers = [pool.submit(repeat, consume, node, consumed) for node in nodes * 4]
+        workers = [pool.submit(repeat, consume, node, consumed) for node in nodes * 3]
+        workers += [pool.submit(repeat, consume_by_script, node, consumed) for node in nodes]
         try:
             for node in nodes * 2:
                 goal = len(popped) + 200

@@ -30,7 +30,9 @@ elif APP == "dramatiq":
     import dramatiq
     from dramatiq.brokers.redis import RedisBroker
 
-    dramatiq.set_broker(RedisBroker(url=URL))
+    # By default, the jobs of a dead worker return after a minute, on one command in a thousand.
+    recovery = {"heartbeat_timeout": 5000, "maintenance_chance": 10**6} if "RECOVERS" in os.environ else {}
+    dramatiq.set_broker(RedisBroker(url=URL, **recovery))
     enqueue = dramatiq.actor(record).send
 elif APP == "bullmq":
     import asyncio
