@@ -15,9 +15,13 @@ final class AuditLog: Sendable {
 
     init(_ log: Logger) { self.log = log }
 
-    func action(_ action: String, request: String = "", by principal: Principal, from address: String, result: String) {
+    /// - Parameter isRoutine: logs it below the default level of a host.
+    func action(
+        _ action: String, request: String = "", by principal: Principal, from address: String, result: String,
+        isRoutine: Bool = false
+    ) {
         let fields: String = field("action", action) + field("request", request) + field("result", result)
-        write("admin", principal.description, address, fields)
+        write("admin", principal.description, address, fields, level: isRoutine ? .info : .notice)
     }
 
     func denied(_ action: String, to principal: Principal, from address: String) {
@@ -44,7 +48,9 @@ final class AuditLog: Sendable {
         value.isEmpty ? "" : " \(name)=\(quoted(value.utf8, limit: Self.fieldBytesMax))"
     }
 
-    private func write(_ event: String, _ user: String, _ address: String, _ fields: String) {
-        log.notice("audit event=\(event) user=\(quoted(user)) address=\(address)\(fields)")
+    private func write(
+        _ event: String, _ user: String, _ address: String, _ fields: String, level: Logger.Level = .notice
+    ) {
+        log.log(level: level, "audit event=\(event) user=\(quoted(user)) address=\(address)\(fields)")
     }
 }

@@ -23,7 +23,7 @@ extension AccessControl {
 
     convenience init(_ options: ServeOptions, _ policy: AuthPolicy, isConfirmed: Bool, log: Logger) {
         var auditLog: Logger = log
-        if options.tls != nil { auditLog.logLevel = .notice }
+        if options.tls != nil { auditLog.logLevel = min(log.logLevel, .notice) }
         self.init(
             Authorizer(
                 policy, isConfirmed: isConfirmed,

@@ -32,6 +32,8 @@ struct AuthorizedCall: Sendable {
             if let code = KvError(carriedBy: error)?.code, repeated.contains(code) { return }
             failure = error.message
         }
-        access.audit.action(name, request: description, by: principal, from: address, result: failure ?? "ok")
+        let isRoutine = principal.userName == nil && rule.routinePrefix.map(description.hasPrefix) == true
+        access.audit.action(
+            name, request: description, by: principal, from: address, result: failure ?? "ok", isRoutine: isRoutine)
     }
 }

@@ -11,6 +11,14 @@ package struct CallRule: Sendable {
     var work: OpenWork.Kind?
     /// Describes a request for the audit log; `nil` if the RPC is not audited.
     var describe: (@Sendable ([UInt8]) -> String?)?
+    /// Hosts make the requests whose description begins with this on their own, for placement and backups.
+    var routinePrefix: String?
+
+    private func routine(prefix: String = "") -> CallRule {
+        var rule = self
+        rule.routinePrefix = prefix
+        return rule
+    }
 
     private static let user: CallRule = CallRule(permission: .authenticated)
     private static let monitor: CallRule = CallRule(permission: .monitor, work: .request)
@@ -57,8 +65,8 @@ package struct CallRule: Sendable {
         "Controller/Unpin": audited(Flotilla_V1_UnpinRequest.self),
         "Controller/Weigh": audited(Flotilla_V1_WeighRequest.self),
         "Controller/SetMovePriority": audited(Flotilla_V1_SetMovePriorityRequest.self),
-        "Controller/Hold": audited(Flotilla_V1_HoldRequest.self),
-        "Controller/Release": audited(Flotilla_V1_ReleaseRequest.self),
+        "Controller/Hold": audited(Flotilla_V1_HoldRequest.self).routine(),
+        "Controller/Release": audited(Flotilla_V1_ReleaseRequest.self).routine(),
         "Controller/SetNotifications": node,
         "Controller/ReportMove": node,
         "Controller/ReportGroup": node,
@@ -67,9 +75,9 @@ package struct CallRule: Sendable {
         "Status/Node": monitor,
         "Status/Members": monitor,
         "Status/GetCompaction": monitor,
-        "Status/Compact": audited(Flotilla_V1_CompactionRequest.self),
-        "Status/TransferLeader": audited(Flotilla_V1_TransferLeaderRequest.self),
-        "Status/ChangeMembers": audited(Flotilla_V1_ChangeMembersRequest.self),
+        "Status/Compact": audited(Flotilla_V1_CompactionRequest.self).routine(),
+        "Status/TransferLeader": audited(Flotilla_V1_TransferLeaderRequest.self).routine(),
+        "Status/ChangeMembers": audited(Flotilla_V1_ChangeMembersRequest.self).routine(),
 
         "Upgrade/Prepare": audited(Flotilla_V1_VersionRequest.self),
         "Upgrade/Activate": audited(Flotilla_V1_VersionRequest.self),
@@ -85,7 +93,7 @@ package struct CallRule: Sendable {
         "Consistency/HoldLog": node,
 
         "Hosts/List": monitor,
-        "Hosts/Change": auditedDocument,
+        "Hosts/Change": auditedDocument.routine(prefix: #"{"backup":"#),
         "Hosts/Initialize": auditedDocument,
         "Hosts/RunBackupTask": auditedDocument,
         "Hosts/Report": node,
@@ -104,7 +112,7 @@ package struct CallRule: Sendable {
         "Peer/OpenExport": CallRule(permission: .admin) {
             guard case .copy? = (try? Flotilla_V1_OpenExportRequest(serializedBytes: $0))?.what else { return nil }
             return "backup"
-        },
+        }.routine(),
         "Peer/ReadExport": admin,
         "Peer/FinishExport": admin,
         "Peer/CloseExport": admin,
