@@ -21,7 +21,7 @@ package struct HealthObservation: Sendable {
     package init(now: UInt64) { self.now = now }
 
     /// Only hosts without a cluster have responded. A hand-run node names the reason for which it waits.
-    var awaitsInit: Bool {
+    package var awaitsInit: Bool {
         let statuses = members[.controller]?.compactMap(\.status) ?? []
         return controllerError != nil && !statuses.isEmpty
             && statuses.allSatisfy { $0.clusterID.isEmpty && $0.obstacle?.reason == .unknown }

@@ -35,8 +35,9 @@ def status_follows_data_backups_and_a_killed_host(engine):
         cluster.run("group", "transfer-leader", "--gid", "100", "--to", cluster.hosts[2].address)
         cluster.hosts[2].crash()
 
-        hosts = json.loads(cluster.cli("status", "-w", "json")[1])["hosts"]
-        down = [host for host in hosts if host["status"] == "down"]
+        status = json.loads(cluster.cli("status", "-w", "json")[1])
+        require("hostDown" in [problem["kind"] for problem in status["problems"]], status)
+        down = [host for host in status["hosts"] if host["status"] == "down"]
         expect([[replica["leader"] for replica in host["replicas"]] for host in down], [[False, False]])
 
         def reports_loss():
@@ -58,7 +59,10 @@ def default_log_is_short_and_backups_need_only_a_host_address(engine):
         cluster.run("kv", "put", "city", "Lisbon")
         cluster.run("user", "add", "ann", "--no-password")
         cluster.run("user", "remove", "ann")
+        cluster.run("backup", "schedule", "--every", "1d", "--keep", "2", "--to", os.path.join(cluster.path, "daily"))
+        wait_for("a backup", lambda: cluster.json("status").get("lastBackup"), 60)
         logs = [host.log_text() for host in cluster.hosts]
+        require('user="(node)"' not in "".join(logs) and "everySeconds" in "".join(logs), logs)
         require(all(" started: gRPC" in log and "dashboard" in log for log in logs), logs)
         require(any("user remove" in line and "ann" in line for line in "".join(logs).splitlines()), logs)
         require(r'request="{\"json' not in "".join(logs), logs)

@@ -10,7 +10,7 @@ package struct HostOverview: Sendable, Equatable, Codable {
         package let id: HostID
         package let address: String
         package let zone: String
-        package let status: Status
+        package var status: Status
         package let redisAddress: String?
         package let httpAddress: String?
         package let replicas: [Replica]
@@ -40,7 +40,7 @@ package struct HostOverview: Sendable, Equatable, Codable {
         }
     }
 
-    package let hosts: [Host]
+    package var hosts: [Host]
     package let activities: [Activity]
     package let settings: HostRegistry.Settings
     package let paused: Bool
@@ -52,7 +52,7 @@ package struct HostListing: Codable, Sendable, Equatable {
     package static let absence: String = "this cluster has no managed hosts; see --adopt in `flotilla init --help`"
 
     package let registry: HostRegistry
-    package let overview: HostOverview
+    package var overview: HostOverview
 
     package init(registry: HostRegistry, overview: HostOverview) {
         (self.registry, self.overview) = (registry, overview)

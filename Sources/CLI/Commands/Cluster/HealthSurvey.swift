@@ -27,6 +27,7 @@ struct HealthSurvey {
             if nodes.allSatisfy({ $0.status == nil }) { try nodes.throwRefusal() }
             observation.members[gid] = nodes.map { .init(address: $0.address, status: $0.status, refusal: $0.refusal) }
         }
+        await probeSilentHosts(in: &observation)
         let first = ClusterHealth(observation)
         guard first.needsSecondSample else { return first }
         try await Task.sleep(for: Self.catchUpTime)
@@ -38,6 +39,17 @@ struct HealthSurvey {
             }
         }
         return ClusterHealth(observation, earlier: first)
+    }
+
+    /// The controller notices a lost host only after several seconds, and again after each election.
+    private func probeSilentHosts(in observation: inout HealthObservation) async {
+        guard let hosts = observation.hosts?.overview.hosts else { return }
+        let responders = observation.members.values.joined().filter { $0.status != nil }.map(\.address)
+        let silent = hosts.filter { $0.status == .up && !$0.replicas.contains { responders.contains($0.address) } }
+        let down = await cluster.nodeStatuses(silent.map(\.address)).filter { $0.status == nil }.map(\.address)
+        for (index, host) in hosts.enumerated() where host.status == .up && down.contains(host.address) {
+            observation.hosts?.overview.hosts[index].status = .down
+        }
     }
 
     private func observeController() async throws -> HealthObservation {

@@ -33,6 +33,7 @@ struct StatusOutput: Encodable {
     }
 
     private let healthy: Bool
+    private let awaitsInit: Bool
     private let problems: [HealthProblem]
     private let warnings: [HealthProblem]
     private let hosts: [Host]?
@@ -48,24 +49,23 @@ struct StatusOutput: Encodable {
     private let builds: [String]
     private let clusterVersion: ClusterVersion?
 
-    init(_ health: ClusterHealth, downHosts: [String]) {
+    init(_ health: ClusterHealth) {
         let (map, listing) = (health.observation.map, health.observation.hosts)
         let members = health.groups.flatMap(\.members)
         let statuses = members.compactMap(\.status)
-        healthy = health.isHealthy
+        (healthy, awaitsInit) = (health.isHealthy, health.observation.awaitsInit)
         problems = health.problems.filter { $0.severity != .warning }
         warnings = health.problems.filter { $0.severity == .warning }
         hosts = listing?.overview.hosts.map { host in
             let own = members.filter { member in host.replicas.contains { $0.address == member.address } }
             let free = own.compactMap(\.status).filter { $0.storageCapacity > 0 }.map(\.storageFree).min()
-            let status = downHosts.contains(host.address) ? .down : host.status
             // The hosts' reports to the controller are a few seconds old.
             let replicas = host.replicas.map { replica in
                 var observed = replica
                 observed.leader = health.groups.contains { $0.leader?.address == replica.address }
                 return observed
             }
-            return Host(address: host.address, status: status, freeBytes: free, replicas: replicas)
+            return Host(address: host.address, status: host.status, freeBytes: free, replicas: replicas)
         }
         placement = listing?.overview.activities
         data = map.map { Self.contents(of: $0, health.groups) }
@@ -94,7 +94,8 @@ struct StatusOutput: Encodable {
     }
 
     var text: String {
-        let headline = data == nil ? "the controller is unavailable" : healthy ? "healthy" : "degraded"
+        let outage = awaitsInit ? "the hosts belong to no cluster yet" : "the controller is unavailable"
+        let headline = data == nil ? outage : healthy ? "healthy" : "degraded"
         let verdict = headline + "\n" + (problems + warnings).map(\.text).joined()
         guard let data else { return verdict }
         let version = builds.joined(separator: " and ") + (clusterVersion.map { ", cluster version \($0)" } ?? "")
