@@ -76,7 +76,10 @@ def backup_restore_undoes_a_flushall(engine):
         restore("--prefix", "old:")
         replies = line.pipeline(("GET", "old:other"), ("SELECT", "3"), ("MGET", "third", "old:third"), ("SELECT", "0"))
         require(replies[0] == b"$old" and replies[2] == ("*", b"$3", b"$3"), replies)
+        cluster.run("kv", "put", "other", "plain")
         elsewhere = cluster.json("backup", "now", "--to", f"{cluster.path}/elsewhere")["location"]
+        code, _, error = cluster.cli("backup", "restore", elsewhere, "--only-prefix", "other")
+        require(code == 0 and "--redis-db" in error, error)
         require(elsewhere in cluster.run("snapshot", "verify", f"{cluster.path}/elsewhere").decode(), "another backup")
         restore(made["location"], "--existing", "overwrite")
         require(line.ask("GET", "other") == b"$old", "the key was not overwritten")

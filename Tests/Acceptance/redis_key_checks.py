@@ -5,7 +5,9 @@ import os
 import shlex
 import subprocess
 
+from browser_checks import Page
 from checks import check
+from dashboard_checks import HostDashboard
 from config_checks import check_config
 from harness import PROGRAM, require
 from managed_cluster import one_host
@@ -72,6 +74,7 @@ def redis_db_flag_reaches_the_keys_of_redis_clients(engine):
 
         exported = cluster.run("kv", "export", "--redis-db", "0")
         expect(cluster, "kv import - --redis-db 2", note="warning", notes=0, stdin=exported)
+        expect(cluster, "kv import - --dry-run", note="add --redis-db 0", notes=2, stdin=exported)
         expect(cluster, "kv import -", "imported 2 records\n", note="add --redis-db 0", notes=2, stdin=exported)
         with standalone_redis(cluster.path) as port, Line(port) as source:
             source.ask("SET", "moved", "1")
@@ -127,3 +130,25 @@ def configuration_values_ignore_letter_case(_):
     for encoding in ("utf-8-sig", "utf-16"):
         code, output = check_config(text.encode(encoding), command=("start",))
         require(code == 0, output)
+
+
+@check(["lmdb"], slow="it runs in a browser")
+def dashboard_selects_a_redis_database(engine):
+    with one_host(engine, shards=4).up() as cluster, Line(cluster.host.resp_port) as line:
+        line.pipeline(("SET", "city", "Lisbon"), ("SELECT", 1), ("SET", "city", "Porto"))
+        with HostDashboard(cluster.host) as dashboard, Page(dashboard) as page:
+            dashboard.wait("the map", lambda state: len(state["shards"]) == 4)
+            page.open("keys")
+            page.checks.fill_in(page.browser, "#key", "city")
+            page.browser.press("Enter")
+            page.has("#found", "choose a Redis database")
+            for value in ("Lisbon", "Porto"):
+                page.browser.evaluate("document.querySelector('#database').focus()")
+                page.browser.press("ArrowDown")
+                page.checks.fill_in(page.browser, "#key", "city")
+                page.browser.press("Enter")
+                page.has("pre.value", value)
+                page.checks.fill_in(page.browser, "#prefix", "ci")
+                page.browser.press("Enter")
+                page.has(".pairs", value)
+                require("{db" not in page.checks.text(page.browser, ".pairs"), "the key has its stored prefix")

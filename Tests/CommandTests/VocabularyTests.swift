@@ -57,6 +57,7 @@ import Testing
         ("kv gte city", "flotilla kv get"), ("hosts list", "flotilla host"), ("KV get", "flotilla kv"),
         ("group member replce 1", "flotilla group member replace"), ("kv set a b", "flotilla kv put"),
         ("kv rm a", "flotilla kv delete"), ("user delete ann", "flotilla user remove"),
+        ("help stauts", "flotilla status"), ("kv help gte", "flotilla kv get"),
     ])
     func mistypedSubcommandGetsSuggestion(line: String, suggestion: String) throws {
         let text = try #require(CommandHelp.unknownSubcommand(in: line.split(separator: " ").map(String.init)))

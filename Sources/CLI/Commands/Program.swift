@@ -101,6 +101,11 @@ package enum Program {
         let code = Flotilla.exitCode(for: error)
         let text = Flotilla.fullMessage(for: error)
         guard !text.isEmpty else { return code.rawValue }
+        // ArgumentParser responds to `help TYPO` with the general help.
+        if [.success, .validationFailure].contains(code), let typo = CommandHelp.unknownSubcommand(in: arguments) {
+            sayTyped(typo)
+            return Exit.usage.rawValue
+        }
         guard code != .success else {
             // Help, the version, a script for a shell.
             do { try StandardOutput.writeLine(CommandHelp.hidingAliases(in: text)) } catch {
@@ -108,8 +113,10 @@ package enum Program {
             }
             return code.rawValue
         }
-        sayTyped((code == .validationFailure ? CommandHelp.unknownSubcommand(in: arguments) : nil) ?? text)
-        if code == .validationFailure, let hint = DashHint.hint(arguments) { sayTyped(hint) }
+        sayTyped(text)
+        if code == .validationFailure, let hint = DashHint.hint(arguments) ?? CommandHelp.redisModeHint(arguments) {
+            sayTyped(hint)
+        }
         return code.rawValue
     }
 

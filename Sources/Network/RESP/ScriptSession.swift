@@ -88,7 +88,7 @@ package final class ScriptSession {
     {
         let transaction: Transaction = Transaction(commands)
         guard transaction.slot == slot, transaction.isInOneSlot else {
-            return .error("CROSSSLOT A script can access only the slot of its KEYS; use a {tag} or --resp-standalone")
+            return .error("CROSSSLOT A script can access only the slot of its KEYS; use a {tag} or standalone mode")
         }
         if let error = transaction.validationError { throw CommandRefusal(message: error) }
         if let refusal = rights.refusal(of: transaction) {

@@ -81,8 +81,7 @@ struct ImportCommand: AsyncParsableCommand {
             return "\(tagged) of \(total) records already name a database, as in {db0}city, and Redis clients will see "
                 + "that as part of the key; omit --redis-db for a file that was exported without it"
         }
-        // A dry run needs no cluster.
-        guard !dryRun, tagged < total, await cluster.isStandaloneRedis() == true else { return nil }
+        guard tagged < total, await cluster.isStandaloneRedis() == true else { return nil }
         return "Redis clients will not see \(total - tagged) of \(total) records; to import for them, add --redis-db 0"
     }
 

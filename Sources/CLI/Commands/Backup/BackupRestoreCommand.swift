@@ -79,6 +79,7 @@ struct BackupRestoreCommand: AsyncParsableCommand, RedisKeyCommand {
         switch try await restore(found, finder) {
         case .restored(let summary):
             if summary.keys == 0, !selection.onlyPrefix.isEmpty { throw noMatch(in: location, finder.registry) }
+            if skipsRedisKeys(finder.registry) { note("--only-prefix selects Redis keys only with --redis-db N") }
             try write(summary, of: location)
         case .unreadable(let cause):
             // The fault may be in a downloaded copy, so the target is read again.
@@ -92,13 +93,17 @@ struct BackupRestoreCommand: AsyncParsableCommand, RedisKeyCommand {
         }
     }
 
+    private func skipsRedisKeys(_ registry: HostRegistry?) -> Bool {
+        registry?.settings.redisMode == .standalone && onlyPrefix != nil && !redis.database.isStandalone
+            && onlyPrefix?.hasPrefix("{") != true
+    }
+
     private func noMatch(in location: BackupLocation, _ registry: HostRegistry?) -> BackupError {
         var text = "\(location) has no key"
         if let onlyPrefix { text += " with the prefix \"\(TerminalText.line(onlyPrefix))\"" }
         if redis.database.isStandalone { text += " in Redis database \(redis.database.number)" }
-        let mayMeanRedis = !redis.database.isStandalone && registry?.settings.redisMode == .standalone
         return BackupError(
-            "\(text); \(mayMeanRedis ? "add --redis-db N for Redis keys, or " : "")name an earlier backup from "
+            "\(text); \(skipsRedisKeys(registry) ? "add --redis-db N for Redis keys, or " : "")name an earlier backup from "
                 + "`flotilla backup list`")
     }
 

@@ -89,7 +89,7 @@ extension MapChange.GroupEvent {
 extension MapChange.ShardEvent {
     fileprivate var words: String {
         switch self {
-        case .begins(let gid): "group \(gid) begins with nothing in it"
+        case .begins(let gid): "created empty in group \(gid)"
         case .moves(let source, let target):
             source == .none ? "on the way to group \(target)" : "on the way from group \(source) to group \(target)"
         case .arrived(let gid): "served by group \(gid)"

@@ -71,6 +71,7 @@ struct InitCommand: AsyncParsableCommand {
         }
         if enableAuth { try await enableAuthentication() }
         try listing.overview.write(as: cluster.format)
+        if adopt == nil { note("the cluster accepts requests") }
     }
 
     private func initialize() async throws -> InitResponse {

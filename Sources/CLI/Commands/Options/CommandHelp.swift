@@ -27,9 +27,9 @@ package enum CommandHelp {
     package static func unknownSubcommand(in words: [String]) -> String? {
         var command: any ParsableCommand.Type = Flotilla.self
         var path = "flotilla"
-        for word in words {
+        for word in words where word != "help" {
             let children = command.configuration.subcommands
-            guard !children.isEmpty, !word.hasPrefix("-"), word != "help" else { return nil }
+            guard !children.isEmpty, !word.hasPrefix("-") else { return nil }
             guard let child = children.first(where: { names(of: $0).contains(word) }) else {
                 let suggestions = suggestions(for: word, below: command, at: path).map { "`\($0)`" }
                 let advice = suggestions.isEmpty ? "" : " Did you mean \(suggestions.joined(separator: " or "))?"
@@ -38,6 +38,14 @@ package enum CommandHelp {
             (command, path) = (child, "\(path) \(word)")
         }
         return nil
+    }
+
+    /// The remedy for giving `start` a Redis mode flag of hand-run nodes.
+    package static func redisModeHint(_ words: [String]) -> String? {
+        guard words.first == "start", words.contains("--resp-standalone") || words.contains("--resp-proxy") else {
+            return nil
+        }
+        return "All hosts share one Redis mode. It is standalone unless `flotilla init --resp-mode` chooses another."
     }
 
     /// Commands of that name one level down, as for `flotilla get`, or else the most similar name.
