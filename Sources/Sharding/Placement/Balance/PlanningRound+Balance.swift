@@ -69,7 +69,7 @@ extension PlanningRound {
         guard !isHeld else { return note("cluster", "migrations start when the backup's hold on moves has ended") }
         guard awaitSettledHosts("cluster") else { return }
         plan.placement?.moves = moves
-        note("cluster", "migrating \(moves.count) shards")
+        noteMigrations(count: moves.count)
     }
 
     private func obstacle(to move: PlannedMove, after earlier: [PlannedMove]) -> String? {
@@ -178,7 +178,7 @@ extension PlanningRound {
     /// Reports the migrations whose target lacks disk space, and aborts those that the planner has started.
     mutating func superviseMigrations() {
         let moves = map.moves
-        if !moves.isEmpty { note("cluster", "migrating \(moves.count) shards") }
+        if !moves.isEmpty { noteMigrations(count: moves.count) }
         for (shard, move) in moves where move.phase == .moving {
             guard let full = registry[group: move.to]?.members.first(where: isShortOfSpace) else { continue }
             wait("cluster", "shard \(shard) does not fit on the disk of \(place(of: full))")
@@ -186,5 +186,9 @@ extension PlanningRound {
                 plan.placement?.aborts.append(shard)
             }
         }
+    }
+
+    private mutating func noteMigrations(count: Int) {
+        note("cluster", "migrating \(count) shard\(count == 1 ? "" : "s")")
     }
 }
