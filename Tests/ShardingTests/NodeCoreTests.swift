@@ -219,6 +219,19 @@ import Testing
             "a copy of its disk may have been started")
     }
 
+    @Test func leaderlessReplicaCallsASilentMemberAtItsNewAddress() {
+        var configuration = NodeCore.Configuration(
+            id: 0, incarnation: Self.life(0), gid: 5, address: "127.0.0.1:100", founders: [], controllers: [],
+            directory: "d")
+        (configuration.joinsOnly, configuration.memberAddresses) = (true, [1: "new:1"])
+        var core = NodeCore(configuration)
+        _ = core.begin(NodeCore.Holdings(membership: Self.record(2).membership, cluster: Self.cluster), now: 0)
+        let old = "127.0.0.1:101"
+        #expect(core.place(of: 1, known: old, heardAt: nil, hasLeader: false) == "new:1")
+        #expect(core.place(of: 1, known: old, heardAt: nil, hasLeader: true) == old)
+        #expect(core.place(of: 1, known: old, heardAt: old, hasLeader: false) == old, "--moved may be wrong")
+    }
+
     @Test func aGroupThatWasFoundedAnewSaysSoUntilItIsKnown() {
         var core = Self.core(0)
         let record = Self.record()

@@ -24,8 +24,8 @@ final class Node<Machine: StateMachine>: Sendable {
     let incarnation: Incarnation
     private let makeMachine: @Sendable () -> Machine
     private let state: Mutex<State>
-    /// Addresses of peers that the membership doesn't name (yet): whom a new member answers.
-    private let learned = Mutex<[ReplicaID: String]>([:])
+    /// The source address of each peer's latest message, and whether the membership had that address then.
+    private let learned: Mutex<[ReplicaID: (address: String, wasKnown: Bool)]> = Mutex([:])
     let calls: PeerCalls
     let witnesses: any ConsistencyPeers
     let runtime: any Runtime = SystemRuntime()
@@ -508,7 +508,7 @@ final class Node<Machine: StateMachine>: Sendable {
                 learned.withLock { learned in
                     // Anybody can claim any number. Who has something to say says again where he is.
                     if learned.count > 2 * Membership.membersMax { learned = learned.filter { members[$0.key] != nil } }
-                    learned[first.from] = known?.address == address ? nil : address
+                    learned[first.from] = (address, known?.address == address)
                 }
             }
         }
@@ -527,7 +527,7 @@ final class Node<Machine: StateMachine>: Sendable {
     }
 
     func address(of peer: ReplicaID, in membership: Membership) -> String? {
-        guard let member = membership[peer] else { return learned.withLock { $0[peer] } }
+        guard let member = membership[peer] else { return unknownAddress(of: peer) }
         return address(of: member)
     }
 
@@ -536,14 +536,19 @@ final class Node<Machine: StateMachine>: Sendable {
         state.withLock { state in
             // Nearly always: then nothing else is looked up.
             if state.core.listed.isEmpty { return member.address }
-            let heardAt = learned.withLock { $0[member.id] }
-            return state.core.place(of: member.id, known: member.address, heardAt: heardAt)
+            return state.core.place(
+                of: member.id, known: member.address, heardAt: learned.withLock { $0[member.id]?.address },
+                hasLeader: state.host?.status.leader != nil)
         }
+    }
+
+    private func unknownAddress(of peer: ReplicaID) -> String? {
+        learned.withLock { $0[peer].flatMap { $0.wasKnown ? nil : $0.address } }
     }
 
     /// Where a peer has sent from last: newer than what is applied here knows.
     func lastAddress(of peer: ReplicaID) -> String? {
-        learned.withLock { $0[peer] } ?? host?.status.membership[peer]?.address
+        unknownAddress(of: peer) ?? host?.status.membership[peer]?.address
     }
 
     var leaderAddress: String {

@@ -395,9 +395,11 @@ public struct NodeCore: Sendable {
     ///
     /// - Parameters:
     ///   - known: by the log.
-    ///   - heardAt: where the member has called from last, if that is elsewhere.
-    public func place(of peer: ReplicaID, known: String, heardAt: String?) -> String {
+    ///   - heardAt: the source address of the member's latest message to this process.
+    public func place(of peer: ReplicaID, known: String, heardAt: String?, hasLeader: Bool = true) -> String {
         guard let address = listed[peer] else { return known }
+        // A moved replica that has not learned of its promotion never calls, although the group may need its vote.
+        if configuration.joinsOnly, !hasLeader, heardAt == nil { return address }
         return hasMoved || heardAt.map { Self.spelledAlike([$0]) == Self.spelledAlike([address]) } == true
             ? address : known
     }

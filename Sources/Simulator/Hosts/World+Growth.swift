@@ -96,6 +96,8 @@ extension World {
 
 extension WorldNode {
     func address(of member: Member) -> String {
-        core?.place(of: member.id, known: member.address, heardAt: heardAt[member.id]) ?? member.address
+        core?.place(
+            of: member.id, known: member.address, heardAt: heardAt[member.id],
+            hasLeader: shell?.driver.core.leader != nil) ?? member.address
     }
 }
