@@ -63,8 +63,17 @@ extension RaftCore {
         tally()
     }
 
+    /// Whether this replica was removed and has left the candidate as the only voter. Every commit has needed that voter.
+    ///
+    /// It may have crashed before applying the removal. It then needs this vote, although its log may be the shorter one.
+    private func hasAllCommittedEntries(_ request: Message, last: LogPosition) -> Bool {
+        membership[id] == nil && unappliedMemberships.isEmpty && membership.voters == [request.from]
+            && membership[request.from]?.incarnation == request.fromIncarnation && last.index >= commit
+    }
+
     mutating func answerVote(_ request: Message, last: LogPosition, isPreVote: Bool) {
-        let isUpToDate = last >= log.last || configuration.plant == .voteIgnoresLog
+        let isUpToDate =
+            last >= log.last || hasAllCommittedEntries(request, last: last) || configuration.plant == .voteIgnoresLog
         if isPreVote {
             // Granted with the term that was asked about; the own term doesn't change.
             let granted = (isUpToDate || configuration.plant == .preVoteIgnoresLog) && request.term > term
