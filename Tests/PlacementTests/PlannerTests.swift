@@ -128,24 +128,6 @@ import Testing
         #expect(cluster.registry == before && cluster.waits.contains("paused"))
     }
 
-    @Test(arguments: [true, false]) func alarmDoesNotDelayTheReplacementOfAGoneHost(isWiped: Bool) {
-        var cluster = ModelCluster(hosts: 3)
-        (cluster.disputing, cluster.down) = (["group-100-0"], ["h1"])
-        cluster.add(address: isWiped ? "h1:5000" : nil)
-        if !isWiped { cluster.registry[host: "h1"]?.state = .removed }
-        cluster.run(30)
-        #expect(cluster.registry[group: 100]?.staying.compactMap(\.host) == ["h0", "h2", "h3"])
-        #expect(cluster.waits.contains("paused"))
-    }
-
-    @Test func alarmProtectsAnAbsentCopyBesideAGoneHost() {
-        var cluster = ModelCluster(hosts: 5, replicas: 5)
-        (cluster.disputing, cluster.down) = (["group-100-0"], ["h1", "h2"])
-        cluster.add(address: "h1:5000")
-        cluster.run(200)
-        #expect(cluster.registry.replicas(on: "h5").isEmpty && cluster.waits.contains("paused"))
-    }
-
     @Test func alarmOfARemovedReplicaDoesNotPauseHealing() {
         var cluster = ModelCluster(hosts: 3)
         cluster.members[100]?.removeAll { $0.id == 2 }
@@ -257,6 +239,17 @@ import Testing
         cluster.failed = Set(cluster.replicas.filter { $0.gid == 100 }.prefix(2).map(\.name))
         cluster.run(300)
         #expect(cluster.registry == before && cluster.waits.contains("no leader"))
+    }
+
+    @Test func newLeaderDeletesNoGroupBeforeItsMapIsCompared() {
+        var cluster = ModelCluster(hosts: 3)
+        let before = cluster.registry[group: 100]
+        cluster.map.groups[100] = nil
+        cluster.planner = ReplicaPlanner(now: cluster.now)
+        cluster.run(3)
+        cluster.alarms = [.init(.controllerMismatch, "")]
+        cluster.run(30)
+        #expect(before != nil && cluster.registry[group: 100] == before)
     }
 
     @Test func groupThatWasGivenUpIsReplaced() {

@@ -173,6 +173,7 @@ package final class PlacementService: ControllerExtension {
     private func runRound() async throws -> Bool {
         guard case (let registry?, let held) = try await read() else { return false }
         let (map, version) = (held.map, try controller.activeVersion())
+        let wasVerified = controller.isVerified(map)
         await measureShards(of: map)
         let addresses = state.withLock { $0.planner.addresses(in: registry) }
         nodes.keepOnly(addresses)
@@ -188,7 +189,11 @@ package final class PlacementService: ControllerExtension {
             return plan
         }
         for action in plan.actions { perform(action) }
-        if plan.changes(registry, map) { try await commit(plan, over: registry) }
+        if plan.changes(registry, map) {
+            // A repair during the survey ends the alarm, but the plan still rests on the damaged map.
+            guard wasVerified, controller.isVerified(map) else { return true }
+            try await commit(plan, over: registry)
+        }
         return plan.activities.contains { !$0.waiting }
             && state.withLock { monotonicTime() < $0.changedAt + Self.busyTime }
     }

@@ -49,6 +49,9 @@ package struct ControllerHandle: Sendable {
         }
     }
 
+    /// False during a `controllerMismatch` alarm, and for a map that a repair has replaced.
+    package func isVerified(_ map: ShardMap) -> Bool { service.monitor.isVerified(map) }
+
     /// Throws `busy` if the record does not follow the stored revision.
     package func store(
         _ record: HostsRecord, joining: [GroupID: [String]], leaving: [GroupID], placing: ShardPlacement?

@@ -35,6 +35,10 @@ extension PlanningRound {
             // The directories of a group that was given up stay on their hosts.
             if hasTimedOut(group) { (group.replicas, group.adoptedAddresses) = ([], []) }
             return true
+        } else if now < planner.startedAt + planner.timing.hostTimeout {
+            // A new leader's map may be damaged, and the comparison of the controller's replicas takes a moment.
+            note(group.name, "removing the group")
+            return true
         }
         group.adoptedAddresses = []
         for replica in group.replicas { group[replica: replica.id]?.state = .deletable }

@@ -163,7 +163,10 @@ struct PlanningRound {
         }
     }
 
-    func isGone(_ host: ManagedHost) -> Bool { planner.isGone(host, in: registry, now: now) }
+    /// The host is down, and was removed or has been restarted on an empty directory.
+    func isGone(_ host: ManagedHost) -> Bool {
+        isDown(host) && (host.state == .removed || usableHosts.contains { $0.address == host.address })
+    }
 
     /// The hosts that are expected to serve, and how many of them are down.
     var outage: (down: Int, total: Int) {

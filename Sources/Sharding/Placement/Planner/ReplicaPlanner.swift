@@ -142,24 +142,6 @@ package struct ReplicaPlanner: Sendable {
         alarmedAddress = statuses.values.joined().filter { status in
             status.alarms.contains { $0.kind == .controllerMismatch || $0.kind == .shardMismatch }
                 && views[status.gid]?.ignoresAlarm(of: status.id) != true
-                && registry[group: status.gid].map { awaitsOnlyGoneHosts($0, registry, now: now) } != true
         }.map(\.address).min()
-    }
-
-    /// The host is down, and was removed or has been restarted on an empty directory.
-    func isGone(_ host: ManagedHost, in registry: HostRegistry, now: UInt64) -> Bool {
-        guard silence(of: host.id, now: now) >= timing.hostTimeout else { return false }
-        return host.state == .removed
-            || registry.hosts.contains {
-                $0.address == host.address && $0.state == .active && report(of: $0.id, now: now) != nil
-            }
-    }
-
-    /// A dispute with a copy that no longer exists ends only when its replica has been replaced.
-    private func awaitsOnlyGoneHosts(_ group: ManagedGroup, _ registry: HostRegistry, now: UInt64) -> Bool {
-        guard let view = views[group.gid] else { return false }
-        let absent = view.members.filter { $0.isVoter && !$0.isActive }
-        let hosts = absent.map { group[replica: $0.id]?.host.flatMap { registry[host: $0] } }
-        return !hosts.isEmpty && hosts.allSatisfy { $0.map { isGone($0, in: registry, now: now) } == true }
     }
 }
