@@ -141,7 +141,7 @@ def consistency_backup_holds_a_key_that_the_leader_lost(engine):
         require(DATA["k7"].encode() in cluster.run("snapshot", "get", backup, "k7"), "the backup lacks the key")
 
 
-def snapshot_from_damaged_leader(engine, healthy_is_up):
+def snapshot_from_damaged_leader(engine, healthy_is_up, healthy_is_lost=False):
     with filled_cluster(engine, retain=20) as cluster:
         _, healthy, behind = cluster.group(100)
         damage_leader(cluster)
@@ -157,8 +157,26 @@ def snapshot_from_damaged_leader(engine, healthy_is_up):
         wait_for("an alarm", lambda: "shardMismatch" in alarms(cluster), seconds=30, pause=0.3)
         require(status(behind)["snapshotsInstalled"] == (0 if healthy_is_up else 1), "the damage was copied")
         require(run_check(cluster) == (2, [{"shard": 0, "damaged": []}]), "a copy of the damage counts as a vote")
+        if healthy_is_lost:
+            healthy.kill()
+            return trust_remaining_copies(cluster, [node for node in cluster.group(100) if node is not healthy])
         run_check(cluster, "--gid", "100", "--trust", str(healthy.number))
         require_healed(cluster)
+
+
+def trust_remaining_copies(cluster, nodes):
+    def has_alarm(node):
+        return "shardMismatch" in str(status(node))
+
+    require(any(map(has_alarm, nodes)), "no remaining replica has the alarm")
+    for node in filter(has_alarm, nodes):
+        cluster.cli("group", "check", "--gid", "100", "--trust", str(node.number))
+        require(not has_alarm(node), f"the alarm of {node.address} remains")
+
+
+@check(engines=["lmdb"], waits=True)
+def consistency_trust_ends_a_dispute_with_a_lost_replica(engine):
+    snapshot_from_damaged_leader(engine, healthy_is_up=False, healthy_is_lost=True)
 
 
 @check(engines=["rocksdb"], waits=True)

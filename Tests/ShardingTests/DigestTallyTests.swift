@@ -59,6 +59,23 @@ import Testing
         #expect(disputes.scopes.isEmpty != remains)
     }
 
+    @Test(arguments: [("A-a", false), ("A-B", false), ("-Aa", true), ("!-A", true)])
+    func trustEndsADisputeWithAnAbsentReplica(copies: String, remains: Bool) {
+        var (disputes, pass) = (Disputes(), ConsistencyPass(on: 0, trustsOwnCopy: true))
+        disputes.record(tally("ABa").mismatches())
+        disputes.record(pass.record(tally(copies), at: 1))
+        disputes.record(pass)
+        #expect(disputes.scopes.isEmpty != remains)
+    }
+
+    @Test func trustReachesALaterRangeWithoutAMajority() {
+        var pass = ConsistencyPass(on: 0, trustsOwnCopy: true)
+        _ = pass.record(tally("A-a", next: [7]), at: 1)
+        #expect(pass.next?.lower == [7])
+        #expect(pass.next != nil && pass.record(tally("A-b", next: [9]), at: 2).map(\.outvoted) == [[2]])
+        #expect(pass.next == nil)
+    }
+
     @Test func trustDecidesOnlyWithoutAMajority() {
         #expect(tally("ABC").mismatches(trusting: 0).first?.outvoted == [1, 2])
         #expect(tally("ABB").mismatches(trusting: 0).first?.outvoted == [0])

@@ -7,7 +7,7 @@ package import RaftLog
 /// The first range covers the start of every scope, which is all of a small group.
 package struct ConsistencyPass: Sendable {
     let own: ReplicaID
-    private let trustsOwnCopy: Bool
+    let trustsOwnCopy: Bool
     private let rangeBytes: Int
     /// Scopes take turns, so a large shard does not delay the others.
     private var pending: [DigestRange]
@@ -41,7 +41,9 @@ package struct ConsistencyPass: Sendable {
             scopes.insert(scope)
             let agreed: ScopeDigest? = tally.verdict(scope).agreed
             if agreed == nil || agreed != tally.digests[own]?[scope] { unconfirmed.insert(scope) }
-            if let lower = agreed?.next {
+            // Without a majority, the operator's choice must still reach a difference in a later range.
+            let chosen = trustsOwnCopy && mismatches[scope] == nil ? tally.digests[own]?[scope] : nil
+            if let lower = (agreed ?? chosen)?.next {
                 pending.append(DigestRange(scope: scope, lower: lower, bytesMax: rangeBytes))
             }
         }

@@ -29,6 +29,8 @@ package struct Disputes: Sendable {
         end(confirmed)
         // Without a confirmed scope, too few replicas may have responded to show that a shard is gone.
         if !confirmed.isEmpty { end(scopes.subtracting(pass.scopes)) }
+        // The operator has given up the copies of the absent replicas.
+        if pass.trustsOwnCopy, !pass.silent.contains(pass.own) { end(pass.scopes.subtracting(pass.mismatches.keys)) }
         // An unreadable copy can never be chosen, so the replacement of its absent replica discards nothing.
         let absent = pass.silent.subtracting([pass.own])
         unreadable = unreadable.filter { pass.mismatches[$0] != nil || !absent.isSuperset(of: $1) }

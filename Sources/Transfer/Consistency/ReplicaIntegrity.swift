@@ -97,8 +97,8 @@ package final class ReplicaIntegrity: Sendable {
             }
             alarms[.shardMismatch] = Self.list(state.disputes.scopes).map {
                 "the replicas of \($0) differ or are unreadable, and no majority agrees; nothing is deleted; start any "
-                    + "stopped member or remove its host; if all respond, choose a copy with "
-                    + "`flotilla group check --gid \(layout.gid) --trust ID`; "
+                    + "stopped member, which may have the right copy; otherwise choose a copy with "
+                    + "`flotilla group check --gid \(layout.gid) --trust ID`, and this one if the remaining copies agree; "
                     + "if the only copy is unreadable, overwrite its damaged keys and repeat the check"
             }
         }
