@@ -62,7 +62,7 @@ extension World {
         }
         report.hostsLost += lost.count
         // Their shard maps may be newer than that of the recovered controller.
-        for client in clients { try crash(client) }
+        for client in clients.prefix(knobs.clients) { try crash(client) }
         let lostModel = model
         resetCheckers(to: earlier)
         let names = registry.hosts.map(\.id).filter { $0 != survivor.report.id }
