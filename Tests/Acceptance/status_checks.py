@@ -62,7 +62,8 @@ def default_log_is_short_and_backups_need_only_a_host_address(engine):
         cluster.run("backup", "schedule", "--every", "1d", "--keep", "2", "--to", os.path.join(cluster.path, "daily"))
         wait_for("a backup", lambda: cluster.json("status").get("lastBackup"), 60)
         logs = [host.log_text() for host in cluster.hosts]
-        require('user="(node)"' not in "".join(logs) and "everySeconds" in "".join(logs), logs)
+        by_hosts = [line for line in "".join(logs).splitlines() if 'user="(node)"' in line]
+        require(all("OpenExport" in line for line in by_hosts) and "everySeconds" in "".join(logs), logs)
         require(all(" started: gRPC" in log and "dashboard" in log for log in logs), logs)
         require(any("user remove" in line and "ann" in line for line in "".join(logs).splitlines()), logs)
         require(r'request="{\"json' not in "".join(logs), logs)

@@ -13,7 +13,7 @@ package struct HostOverview: Sendable, Equatable, Codable {
         package var status: Status
         package let redisAddress: String?
         package let httpAddress: String?
-        package let replicas: [Replica]
+        package var replicas: [Replica]
         /// The paths of replica directories that only the operator deletes. Absent if there are none.
         package let setAside: [String]?
     }

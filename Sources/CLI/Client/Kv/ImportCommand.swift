@@ -58,7 +58,7 @@ struct ImportCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        if target.isRedisDbGiven, !dryRun { try await cluster.requireRedisDatabases() }
+        if target.isRedisDbGiven { try await cluster.requireRedisDatabases() }
         guard let file else { return try await RedisImport(redis, into: cluster, target, isDryRun: dryRun).run() }
         let input: ImportFile
         var spool: RecordSpool?

@@ -95,7 +95,7 @@ struct BackupRestoreCommand: AsyncParsableCommand, RedisKeyCommand {
 
     private func skipsRedisKeys(_ registry: HostRegistry?) -> Bool {
         registry?.settings.redisMode == .standalone && onlyPrefix != nil && !redis.database.isStandalone
-            && onlyPrefix?.hasPrefix("{") != true
+            && onlyPrefix?.hasPrefix("{db") != true
     }
 
     private func noMatch(in location: BackupLocation, _ registry: HostRegistry?) -> BackupError {

@@ -47,8 +47,13 @@ struct HealthSurvey {
         let responders = observation.members.values.joined().filter { $0.status != nil }.map(\.address)
         let silent = hosts.filter { $0.status == .up && !$0.replicas.contains { responders.contains($0.address) } }
         let down = await cluster.nodeStatuses(silent.map(\.address)).filter { $0.status == nil }.map(\.address)
-        for (index, host) in hosts.enumerated() where host.status == .up && down.contains(host.address) {
-            observation.hosts?.overview.hosts[index].status = .down
+        for (index, var host) in hosts.enumerated() where silent.contains(host) {
+            guard down.contains(host.address) || observation.hosts?.host(at: host.address)?.id != host.id else {
+                continue
+            }
+            host.status = .down
+            for replica in host.replicas.indices { host.replicas[replica].leader = false }
+            observation.hosts?.overview.hosts[index] = host
         }
     }
 

@@ -112,7 +112,7 @@ package struct CallRule: Sendable {
         "Peer/OpenExport": CallRule(permission: .admin) {
             guard case .copy? = (try? Flotilla_V1_OpenExportRequest(serializedBytes: $0))?.what else { return nil }
             return "backup"
-        }.routine(),
+        },
         "Peer/ReadExport": admin,
         "Peer/FinishExport": admin,
         "Peer/CloseExport": admin,
