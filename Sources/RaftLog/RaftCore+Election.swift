@@ -63,17 +63,17 @@ extension RaftCore {
         tally()
     }
 
-    /// Whether this replica was removed and has left the candidate as the only voter. Every commit has needed that voter.
+    /// Whether the candidate is the only voter, and so has every committed entry of this replica's log.
     ///
-    /// It may have crashed before applying the removal. It then needs this vote, although its log may be the shorter one.
-    private func hasAllCommittedEntries(_ request: Message, last: LogPosition) -> Bool {
-        membership[id] == nil && unappliedMemberships.isEmpty && membership.voters == [request.from]
+    /// A candidate that crashed before applying this replica's removal needs its vote, and may have the shorter log.
+    private func isFromOnlyVoter(_ request: Message, last: LogPosition) -> Bool {
+        unappliedMemberships.isEmpty && membership.voters == [request.from]
             && membership[request.from]?.incarnation == request.fromIncarnation && last.index >= commit
     }
 
     mutating func answerVote(_ request: Message, last: LogPosition, isPreVote: Bool) {
         let isUpToDate =
-            last >= log.last || hasAllCommittedEntries(request, last: last) || configuration.plant == .voteIgnoresLog
+            last >= log.last || isFromOnlyVoter(request, last: last) || configuration.plant == .voteIgnoresLog
         if isPreVote {
             // Granted with the term that was asked about; the own term doesn't change.
             let granted = (isUpToDate || configuration.plant == .preVoteIgnoresLog) && request.term > term

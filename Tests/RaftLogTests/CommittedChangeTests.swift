@@ -71,6 +71,15 @@ import Testing
         }
     }
 
+    @Test func replacedReplicaVotesForTheOnlyVoterDespiteAShorterLog() throws {
+        let two = Membership(members: DriverFixture.membership.members.filter { $0.id.rawValue < 3 })
+        let replaced = try two.applying(
+            .replace(ReplicaID(1), address: "n1", incarnation: Incarnation(high: 7, low: 7)), at: 1)
+        let one = DriverFixture(logTerms: [1], voters: replaced)
+        one.receive(2, term: 2, .requestVote(last: BootstrapRecord.position, isPreVote: true, force: false))
+        #expect(one.settle() == [.vote(granted: true, isPreVote: true)])
+    }
+
     // MARK: - Snapshots of later terms
 
     private func snapshot(at index: LogIndex, madeIn term: Term) -> SnapshotInstall {
