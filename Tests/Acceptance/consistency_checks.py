@@ -2,12 +2,13 @@
 
 import base64
 import json
+import shutil
 import signal
 from contextlib import contextmanager
 from pathlib import Path
 
 from checks import check
-from harness import Cluster, Writers, require, wait_for
+from harness import Cluster, Writers, free_ports, require, wait_for
 from lost_rows import delete_key
 
 DATA = {f"k{number}": f"v{number}" * 100 for number in range(400)}
@@ -172,6 +173,22 @@ def trust_remaining_copies(cluster, nodes):
     for node in filter(has_alarm, nodes):
         cluster.cli("group", "check", "--gid", "100", "--trust", str(node.number))
         require(not has_alarm(node), f"the alarm of {node.address} remains")
+
+
+@check(engines=["lmdb"])
+def consistency_check_on_a_follower_reaches_a_replacement_at_its_new_address(engine):
+    with filled_cluster(engine) as cluster:
+        leader, follower, replaced = cluster.group(100)
+        for node in (follower, replaced, leader):
+            transfer = ("group", "transfer-leader", "--gid", "100", "--to", str(node.number))
+            wait_for("the transfer", lambda transfer=transfer: cluster.cli(*transfer)[0] == 0)
+        replaced.kill()
+        shutil.rmtree(replaced.directory)
+        cluster.addresses[100][2] = f"127.0.0.1:{free_ports(1)[0]}"
+        replaced.start()
+        wait_for("the new node", lambda: "member replace" in replaced.log_text())
+        cluster.run("group", "member", "replace", "2", replaced.address, "--gid", "100")
+        wait_for("a complete check", lambda: run_check(cluster, "--gid", "100", "--trust", "1") == (0, []), pause=0.5)
 
 
 @check(engines=["lmdb"], waits=True)

@@ -227,9 +227,8 @@ import Testing
         var core = NodeCore(configuration)
         _ = core.begin(NodeCore.Holdings(membership: Self.record(2).membership, cluster: Self.cluster), now: 0)
         let old = "127.0.0.1:101"
-        #expect(core.place(of: 1, known: old, heardAt: nil, hasLeader: false) == "new:1")
-        #expect(core.place(of: 1, known: old, heardAt: nil, hasLeader: true) == old)
-        #expect(core.place(of: 1, known: old, heardAt: old, hasLeader: false) == old, "--moved may be wrong")
+        #expect(core.place(of: 1, known: old, heardAt: nil, isMissed: true) == "new:1")
+        #expect(core.place(of: 1, known: old, heardAt: nil) == old, "--moved may be wrong")
     }
 
     @Test func aGroupThatWasFoundedAnewSaysSoUntilItIsKnown() {

@@ -536,9 +536,9 @@ final class Node<Machine: StateMachine>: Sendable {
         state.withLock { state in
             // Nearly always: then nothing else is looked up.
             if state.core.listed.isEmpty { return member.address }
+            let isMissed = learned.withLock { $0[member.id] == nil } && state.host?.status.leader == nil
             return state.core.place(
-                of: member.id, known: member.address, heardAt: learned.withLock { $0[member.id]?.address },
-                hasLeader: state.host?.status.leader != nil)
+                of: member.id, known: member.address, heardAt: unknownAddress(of: member.id), isMissed: isMissed)
         }
     }
 

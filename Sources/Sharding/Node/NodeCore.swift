@@ -395,11 +395,13 @@ public struct NodeCore: Sendable {
     ///
     /// - Parameters:
     ///   - known: by the log.
-    ///   - heardAt: the source address of the member's latest message to this process.
-    public func place(of peer: ReplicaID, known: String, heardAt: String?, hasLeader: Bool = true) -> String {
+    ///   - heardAt: where the member has called from last, if that is elsewhere.
+    ///   - isMissed: this replica knows no leader, and has received no message from the member since it started. A managed
+    ///     replica then uses the list too.
+    public func place(of peer: ReplicaID, known: String, heardAt: String?, isMissed: Bool = false) -> String {
         guard let address = listed[peer] else { return known }
-        // A moved replica that has not learned of its promotion never calls, although the group may need its vote.
-        if configuration.joinsOnly, !hasLeader, heardAt == nil { return address }
+        // A moved replica that has not learned of its promotion sends no message, but the group may need its vote.
+        if configuration.joinsOnly, isMissed { return address }
         return hasMoved || heardAt.map { Self.spelledAlike([$0]) == Self.spelledAlike([address]) } == true
             ? address : known
     }

@@ -98,6 +98,6 @@ extension WorldNode {
     func address(of member: Member) -> String {
         core?.place(
             of: member.id, known: member.address, heardAt: heardAt[member.id],
-            hasLeader: shell?.driver.core.leader != nil) ?? member.address
+            isMissed: heardAt[member.id] == nil && shell?.driver.core.leader == nil) ?? member.address
     }
 }
