@@ -241,15 +241,16 @@ import Testing
         #expect(cluster.registry == before && cluster.waits.contains("no leader"))
     }
 
-    @Test func newLeaderDeletesNoGroupBeforeItsMapIsCompared() {
+    @Test func groupWithAShardSurvivesADamagedMap() {
         var cluster = ModelCluster(hosts: 3)
         let before = cluster.registry[group: 100]
         cluster.map.groups[100] = nil
-        cluster.planner = ReplicaPlanner(now: cluster.now)
-        cluster.run(3)
-        cluster.alarms = [.init(.controllerMismatch, "")]
+        cluster.adjust = { status, _ in
+            if status.gid == 100 { status.shards = [.init(shard: 7, state: .serving, epoch: 1, reads: 0, writes: 0)] }
+        }
         cluster.run(30)
-        #expect(before != nil && cluster.registry[group: 100] == before)
+        #expect(before != nil && cluster.registry[group: 100] == before && cluster.waits.contains("shard 7"))
+        #expect(ReplicaPlanner.addressesNeedingShards(in: cluster.registry, map: cluster.map) == before?.addresses)
     }
 
     @Test func groupThatWasGivenUpIsReplaced() {

@@ -177,7 +177,7 @@ package final class PlacementService: ControllerExtension {
         await measureShards(of: map)
         let addresses = state.withLock { $0.planner.addresses(in: registry) }
         nodes.keepOnly(addresses)
-        let statuses = await survey(addresses, isBrief: true)
+        let statuses = await survey(addresses, detailed: ReplicaPlanner.addressesNeedingShards(in: registry, map: map))
         let plan = state.withLock { state in
             let plan = state.planner.plan(
                 registry, map: held, version: version, statuses: statuses, now: monotonicTime())
@@ -198,15 +198,17 @@ package final class PlacementService: ControllerExtension {
             && state.withLock { monotonicTime() < $0.changedAt + Self.busyTime }
     }
 
-    private func survey(_ addresses: [String], isBrief: Bool) async -> [NodeStatus] {
-        await addresses.concurrentMap { [controller] in await controller.status(of: $0, isBrief: isBrief) }.compactMap(
-            \.self)
+    private func survey(_ addresses: [String], detailed: [String]) async -> [NodeStatus] {
+        await addresses.concurrentMap { [controller] in
+            await controller.status(of: $0, isBrief: !detailed.contains($0))
+        }.compactMap(\.self)
     }
 
     /// It has its own requests, because a slow measurement must not make a replica count as missing.
     private func measureShards(of map: ShardMap) async {
         guard state.withLock({ $0.planner.needsSizes(map, now: monotonicTime()) }) else { return }
-        let sizes = await ShardSizes.bytes(in: map, survey(map.groups.values.flatMap(\.addresses), isBrief: false))
+        let addresses = map.groups.values.flatMap(\.addresses)
+        let sizes = await ShardSizes.bytes(in: map, survey(addresses, detailed: addresses))
         state.withLock { $0.planner.record(sizes: sizes, in: map, now: monotonicTime()) }
     }
 

@@ -72,8 +72,11 @@ extension World {
             if changed == stored { managed.changes.removeFirst() }
         }
         guard changed == stored else { return store(changed, on: node) }
-        let statuses = (managed.planners[node]?.planner.addresses(in: stored) ?? []).compactMap {
-            status(at: $0, for: node)
+        let detailed = ReplicaPlanner.addressesNeedingShards(in: stored, map: map)
+        let statuses = (managed.planners[node]?.planner.addresses(in: stored) ?? []).compactMap { address in
+            var response = status(at: address, for: node)
+            if detailed.contains(address), let shards = try? shardStatuses(at: address) { response?.shards = shards }
+            return response
         }
         if managed.planners[node]?.planner.needsSizes(map, now: now) == true {
             let responding = Set(statuses.map(\.gid)).subtracting([.controller])
@@ -121,6 +124,16 @@ extension World {
             guard case .success(.controller(.map)) = result, let then else { return }
             try world.observe(registry)
             try then(&world, registry)
+        }
+    }
+
+    /// The planner reads only which shards a replica has.
+    private func shardStatuses(at address: String) throws -> [ShardStatus] {
+        guard let node = nodesByAddress[address], let layout = nodes[node].layout else { return [] }
+        let view = try nodes[node].disk.observed()
+        defer { view.close() }
+        return try GroupReader(layout, in: view).records().filter { $1.state != .gone }.sorted { $0.key < $1.key }.map {
+            ShardStatus(shard: $0, state: .serving, epoch: $1.epoch, reads: 0, writes: 0)
         }
     }
 

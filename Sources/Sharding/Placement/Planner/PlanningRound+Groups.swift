@@ -35,9 +35,8 @@ extension PlanningRound {
             // The directories of a group that was given up stay on their hosts.
             if hasTimedOut(group) { (group.replicas, group.adoptedAddresses) = ([], []) }
             return true
-        } else if now < planner.startedAt + planner.timing.hostTimeout {
-            // A new leader's map may be damaged, and the comparison of the controller's replicas takes a moment.
-            note(group.name, "removing the group")
+        } else if let shard = planner.views[group.gid]?.leader.shards.first(where: { $0.state != .pulling })?.shard {
+            wait(group.name, "it is not in the shard map, but still has shard \(shard); run `flotilla group check`")
             return true
         }
         group.adoptedAddresses = []

@@ -73,6 +73,12 @@ package struct ReplicaPlanner: Sendable {
         Set(registry.groups.flatMap { $0.addresses + (memberAddresses[$0.gid] ?? []) }).sorted()
     }
 
+    /// The statuses of these replicas must list their shards, because their groups are about to be deleted.
+    package static func addressesNeedingShards(in registry: HostRegistry, map: ShardMap) -> [String] {
+        registry.groups.filter { $0.gid != .controller && $0.isJoined && map.groups[$0.gid] == nil }
+            .flatMap(\.addresses)
+    }
+
     package func needsSizes(_ map: ShardMap, now: UInt64) -> Bool {
         now >= max(balance.nextPass, balance.nextMeasurement) && map.moves.isEmpty
     }
