@@ -96,10 +96,10 @@ package final class ReplicaIntegrity: Sendable {
                     + "replace or remove any unreachable member"
             }
             alarms[.shardMismatch] = Self.list(state.disputes.scopes).map {
-                "the replicas of \($0) differ or are unreadable, and no majority agrees; nothing is deleted; start any "
-                    + "stopped member, which may have the right copy; otherwise choose a copy with "
-                    + "`flotilla group check --gid \(layout.gid) --trust ID`, and this one if the remaining copies agree; "
-                    + "if the only copy is unreadable, overwrite its damaged keys and repeat the check"
+                "the replicas of \($0) differ or are unreadable, and no majority agrees; nothing is deleted. Start any "
+                    + "stopped replica, because it may have the right copy. Otherwise choose a copy with "
+                    + "`flotilla group check --gid \(layout.gid) --trust ID`, which gives up the others. "
+                    + "If the remaining copies agree, choose this replica. If the only copy is unreadable, overwrite its damaged keys and repeat the check"
             }
         }
     }
