@@ -12,6 +12,8 @@ struct SimulatedNode {
     /// Virtual time until which the process stands still (SIGSTOP), and until which its disk does.
     var pausedUntil: UInt64 = 0
     var diskStandsUntil: UInt64 = 0
+    /// The latest end of all pauses. A shorter pause does not bring back the ticks that a longer one has deferred.
+    var ticksResumeAt: UInt64 = 0
     /// Until when there is no room on its disk.
     var fullUntil: UInt64 = 0
     var failsNextSync = false

@@ -21,6 +21,7 @@ extension Simulation {
             let pause = UInt64.random(in: 50...1_500, using: &random)
             note(node, "fault \(number): pause \(pause) ms")
             nodes[node].pausedUntil = now + pause
+            nodes[node].ticksResumeAt = max(nodes[node].ticksResumeAt, now + pause)
         case 4:
             isolate(node)
             note(node, "fault \(number): isolate")

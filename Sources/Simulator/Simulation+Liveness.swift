@@ -26,7 +26,7 @@ extension Simulation {
         }
         nodes[node].outrunSince = core.commit > core.durable ? nodes[node].outrunSince ?? now : nil
         let patience = 3 * electionTimeout
-        let woke = nodes[node].pausedUntil
+        let woke = nodes[node].ticksResumeAt
         let since = max(nodes[node].leadsSince, nodes[node].membersSince, woke)
         if now > since + patience {
             let heard = core.membership.voters.count { voter in

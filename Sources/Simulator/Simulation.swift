@@ -235,7 +235,7 @@ public struct Simulation {
             return try noticeDamage(node, error)
         }
         nodes[node].life += 1
-        nodes[node].pausedUntil = 0
+        (nodes[node].pausedUntil, nodes[node].ticksResumeAt) = (0, 0)
         nodes[node].shell = shell
         try checkFound(shell.driver.core.lastPosition, node)
         queue.schedule(.tick(node: node, life: nodes[node].life), at: now + 1)
