@@ -35,9 +35,11 @@ extension Node {
                 .failedPrecondition, "node \(target) is not a reachable voter; see `flotilla health`")
         }
         log.info("transferring leadership to node \(target)")
-        host.transferLeadership(to: target)
-        guard await waitForReplica(upTo: 5_000, until: { $0.leader == target }) else {
-            throw KvError(.unavailable, "node \(target) did not become the leader within 5 s; see `flotilla health`")
+        // A target that has not yet learned of its promotion ignores the first attempt.
+        for _ in 0..<2 {
+            if host.status.role == .leader { host.transferLeadership(to: target) }
+            if await waitForReplica(upTo: 2_500, until: { $0.leader == target }) { return }
         }
+        throw KvError(.unavailable, "node \(target) did not become the leader within 5 s; see `flotilla health`")
     }
 }
