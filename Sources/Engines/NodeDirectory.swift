@@ -6,9 +6,9 @@ internal import Synchronization
 /// Who a directory belongs to: the file `FLOTILLA`, read before anything else is touched.
 public struct DirectoryIdentity: Codable, Sendable, Equatable {
     /// The newest layout of a node directory that this program writes and reads.
-    public static let formatNewest: Int = 7
-    /// The format of a new or opened directory. Formats 5 to 7 have the same files, and lock out builds that lack
-    /// cluster versions 3 to 5.
+    public static let formatNewest: Int = 8
+    /// The format of a new or opened directory. Formats 5 to 8 have the same files, and lock out builds that lack
+    /// cluster versions 3 to 6.
     public static let formatInitial: Int = 4
     /// The oldest that it reads. Format 1 had no checks on LMDB's and SQLite's values; 2 had no journal in them, and no zeros in
     /// RocksDB's log; 3 had journals of one segment.

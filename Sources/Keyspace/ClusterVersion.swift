@@ -16,9 +16,11 @@ public struct ClusterVersion: RawRepresentable, Sendable, Hashable, Comparable, 
     public static let v4: ClusterVersion = ClusterVersion(rawValue: 4)
     /// Release 0.4.0.
     public static let v5: ClusterVersion = ClusterVersion(rawValue: 5)
+    /// Release 0.5.0.
+    public static let v6: ClusterVersion = ClusterVersion(rawValue: 6)
 
     /// The newest version that this build supports.
-    public static let newest: ClusterVersion = .v5
+    public static let newest: ClusterVersion = .v6
     /// The versions at which this build can run.
     public static let supported: ClosedRange<ClusterVersion> = v2...newest
 

@@ -12,7 +12,7 @@ from cluster_fixtures import PASSWORD, STORE, fixture_cluster, format_in, read_k
 from docs_checks import run_transcript
 from harness import MIXED, PROGRAM, Cluster, preloaded, require
 
-DIRECTORY_FORMAT_OF_ARCHIVE = {1: 4, 2: 5, 3: 6, 4: 7}
+DIRECTORY_FORMAT_OF_ARCHIVE = {1: 4, 2: 5, 3: 6, 4: 7, 5: 8}
 SHIFTED_CLOCK = """
 #include <sys/syscall.h>
 #include <time.h>

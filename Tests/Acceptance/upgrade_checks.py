@@ -65,8 +65,8 @@ def serve_http(node):
 @check(engines=["mixed"])
 def upgrade_new_cluster_starts_at_newest_version(engine):
     with Cluster(engine, groups=(100,)).up() as cluster:
-        wait_for("version 5", lambda: upgrade_state(cluster) == "finalized")
-        require({directory_format(node) for node in cluster.nodes} == {7}, "a directory is not at format 7")
+        wait_for("version 6", lambda: upgrade_state(cluster) == "finalized")
+        require({directory_format(node) for node in cluster.nodes} == {8}, "a directory is not at format 8")
         cluster_id = controller_maps(cluster)[0].cluster_id
         old_requests = [
             (0, "Controller/ReportGroup", rpc.controller_pb2.ReportGroupRequest(gid=100)),
@@ -80,7 +80,7 @@ def upgrade_new_cluster_starts_at_newest_version(engine):
                 response = rpc.unary(node.address, method, request, rpc.peer_pb2.CloseExportResponse)
             except rpc.Refused as refusal:
                 response = refusal
-            require("version 5" in str(response), f"{method} from an old build: {response}")
+            require("version 6" in str(response), f"{method} from an old build: {response}")
 
 
 @check(engines=["sqlite"])
@@ -113,7 +113,7 @@ def upgrade_keeps_version_3_features_before_finalization(engine):
         wait_for("a pending finalization", lambda: upgrade_state(cluster) == "ready")
         require(formats("before") == ({5}, 2), "release 0.2.0 cannot take over")
         cluster.run("upgrade", "finalize", "--timeout", "50")
-        require(formats("after") == ({7}, 4), "release 0.2.0 is not locked out")
+        require(formats("after") == ({8}, 5), "release 0.2.0 is not locked out")
         require_version_3_features(cluster)
 
 
@@ -138,7 +138,7 @@ def upgrade_finalize_needs_every_node(engine):
             cluster.wait_settled()
         writers.verify()
         require(upgrade_state(cluster) == "finalized", "the upgrade is not finalized")
-        require("flotilla_cluster_version 5" in fetch("/metrics"), "version 5 is not in /metrics")
+        require("flotilla_cluster_version 6" in fetch("/metrics"), "version 6 is not in /metrics")
 
 
 @check(engines=["sqlite"])

@@ -24,7 +24,9 @@ import Testing
     }
 
     @Test(
-        arguments: [([2, 2], 1), ([3, 2], 2), ([2, 3], 2), ([3, 3], 2), ([4, 3], 3), ([2, 4], 3), ([4, 5], 4)]
+        arguments: [
+            ([2, 2], 1), ([3, 2], 2), ([2, 3], 2), ([3, 3], 2), ([4, 3], 3), ([2, 4], 3), ([4, 5], 4), ([6, 5], 5),
+        ]
             as [([UInt8], Int)])
     func newestGroupDeterminesFormat(versions: [UInt8], format: Int) throws {
         try withTemporaryDirectory { root in

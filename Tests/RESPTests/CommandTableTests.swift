@@ -26,7 +26,7 @@ import Testing
             }
             #expect(!declared.isEmpty && read == declared.filter(\.reads).map(\.key), "\(spec.name)")
             #expect(transaction.writtenKeys == declared.filter(\.writes).map(\.key), "\(spec.name)")
-            for version in [ClusterVersion.v2, .v3, .v4, .v5] {
+            for version in [ClusterVersion.v2, .v3, .v4, .v5, .v6] {
                 #expect((transaction.versionError(at: version) == nil) == (version >= spec.version), "\(spec.name)")
             }
         }
@@ -34,8 +34,8 @@ import Testing
 
     /// An older build stops at a command that it does not know, so a new row needs the unreleased version.
     @Test func releasedVersionsGainNoRows() {
-        let counts = [ClusterVersion.v2, .v3, .v4].map { version in rows.count { $0.version == version } }
-        #expect(counts == [40, 124, 15])
+        let counts = [ClusterVersion.v2, .v3, .v4, .v5].map { version in rows.count { $0.version == version } }
+        #expect(counts == [40, 124, 15, 0])
     }
 
     @Test func anOptionCanBeNewerThanItsCommandAlsoInAScript() throws {

@@ -83,13 +83,13 @@ import Testing
     }
 
     @Test func eachVersionHasItsOwnDirectoryFormat() {
-        let versions: [ClusterVersion] = [.v2, .v3, .v4, .v5]
-        #expect(versions.map(\.directoryFormat) == [4, 5, 6, 7])
-        #expect([4, 5, 6, 7].map { ClusterVersion(directoryFormat: $0) } == versions)
+        let versions: [ClusterVersion] = [.v2, .v3, .v4, .v5, .v6]
+        #expect(versions.map(\.directoryFormat) == [4, 5, 6, 7, 8])
+        #expect([4, 5, 6, 7, 8].map { ClusterVersion(directoryFormat: $0) } == versions)
         #expect(ClusterVersion(directoryFormat: DirectoryIdentity.formatNewest) == .newest)
     }
 
-    @Test(arguments: [ClusterVersion.v3, .v4, .v5])
+    @Test(arguments: [ClusterVersion.v3, .v4, .v5, .v6])
     func onlyTheFirstActivationStartsShardClocks(first: ClusterVersion) throws {
         let bench = try MachineBench.group(shards: 1, adopting: [])
         try bench.run(bench.arrival(epoch: 2, sourceTime: bench.now + 60_000))
@@ -98,12 +98,13 @@ import Testing
         let converted = try #require(bench.storage.machine.shards[0])
         #expect(converted.timeShift == 0)
         bench.now += 1_000
-        try bench.run(.activateVersion(VersionActivation(.v5, prepared: [member])))
-        #expect(try version(bench) == .v5)
+        try bench.run(.activateVersion(VersionActivation(.v6, prepared: [member])))
+        #expect(try version(bench) == .v6)
         #expect(bench.storage.machine.shards[0] == converted)
     }
 
-    @Test(arguments: [ClusterVersion.v2, .v3, .v4]) func finalizationResumesFromAnyState(start: ClusterVersion) {
+    @Test(arguments: [ClusterVersion.v2, .v3, .v4, .v5])
+    func finalizationResumesFromAnyState(start: ClusterVersion) {
         func node(_ gid: GroupID, active: ClusterVersion? = nil, prepared: ClusterVersion = .newest)
             -> UpgradeSurvey.Node
         {

@@ -6,7 +6,7 @@ public struct ArchiveManifest: Codable, Sendable, Equatable {
     /// The format of archives whose groups are all below cluster version 3. Release 70b7754 reads it.
     public static let formatOldest: Int = 1
     /// The newest format that this build reads and writes.
-    public static let formatNewest: Int = 4
+    public static let formatNewest: Int = 5
 
     /// The oldest format that can hold a group at `version`.
     static func format(for version: ClusterVersion) throws(EngineError) -> Int {
@@ -15,6 +15,7 @@ public struct ArchiveManifest: Codable, Sendable, Equatable {
         case .v3: return 2
         case .v4: return 3
         case .v5: return 4
+        case .v6: return 5
         default: throw .mismatch("this build cannot archive cluster version \(version); use a newer flotilla")
         }
     }

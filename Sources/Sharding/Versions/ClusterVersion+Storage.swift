@@ -44,7 +44,8 @@ extension ClusterVersion {
         case ...ClusterVersion.v2: 4
         case .v3: 5
         case .v4: 6
-        default: 7
+        case .v5: 7
+        default: 8
         }
     }
 
@@ -54,7 +55,8 @@ extension ClusterVersion {
         case ...4: self = .v2
         case 5: self = .v3
         case 6: self = .v4
-        default: self = .v5
+        case 7: self = .v5
+        default: self = .v6
         }
     }
 }

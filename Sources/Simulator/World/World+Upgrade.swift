@@ -16,10 +16,11 @@ extension World {
     var initialVersion: ClusterVersion {
         let seed = options.seed
         let early: ClusterVersion = seed % 2 == 0 ? .v2 : .v3
-        if options.upgrades { return seed % 3 == 2 ? .v4 : early }
+        if options.upgrades { return seed % 3 == 0 ? early : seed % 3 == 1 ? .v5 : .v4 }
         let needsVersion4 = isManaged || options.watches || options.deletesInBulk
         if !needsVersion4, seed % 4 < 2 { return early }
-        return seed % 8 < 4 || options.grows ? .newest : .v4
+        guard seed % 8 < 4 || options.grows else { return .v4 }
+        return seed % 16 < 8 ? .newest : .v5
     }
 
     func writeInitialVersion(to layout: GroupLayout, in batch: inout WriteBatch) {

@@ -16,7 +16,7 @@ struct SimulatorCommand: ParsableCommand {
             term, 5@3 the log position with index 5 and term 3. In a world c0 is a node of the controller, g1n0 \
             one of group 1, k0 a client and #7 one of the clients' operations.
             """,
-        version: "flotilla-sim 0.4.0")
+        version: "flotilla-sim 0.5.0")
 
     @Option(help: "Run this one seed; with --for, begin with it.") var seed: UInt64?
     @Option(help: "Run all seeds of a range, as A..B (both included).") var seeds: String?
