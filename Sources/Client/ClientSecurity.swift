@@ -1,4 +1,6 @@
 public import FlotillaTLS
+internal import Keyspace
+internal import Wire
 
 /// How a client encrypts its connections and identifies itself.
 ///
@@ -9,11 +11,16 @@ public import FlotillaTLS
 /// second. A failed handshake or a refused identity ends an operation with `failedPrecondition` and the cause.
 public struct ClientSecurity: Sendable {
     /// No encryption and no identity.
-    public static let plaintext: ClientSecurity = ClientSecurity(OutgoingSecurity.plaintext)
+    public static let plaintext: ClientSecurity = ClientSecurity(OutgoingSecurity.plaintext, usesTunnels: true)
 
-    let outgoing: OutgoingSecurity
+    private(set) var outgoing: OutgoingSecurity
+    private(set) var routes: ClientRoutes?
+    /// False in a server, which must notice the peers that it cannot reach itself.
+    private var usesTunnels: Bool = true
 
-    package init(_ outgoing: OutgoingSecurity) { self.outgoing = outgoing }
+    package init(_ outgoing: OutgoingSecurity, usesTunnels: Bool = false) {
+        (self.outgoing, self.usesTunnels) = (outgoing, usesTunnels)
+    }
 
     /// Uses TLS with these PEM files. Throws `invalidArgument` if one is unreadable, expired or mismatched.
     ///
@@ -57,9 +64,30 @@ public struct ClientSecurity: Sendable {
     }
 
     package func authenticating(user: String, password: [UInt8]) throws(ClientError) -> ClientSecurity {
-        do throws(TLSError) { return ClientSecurity(try outgoing.authenticating(user: user, password: password)) } catch
-        {
+        var copy = self
+        do throws(TLSError) { copy.outgoing = try outgoing.authenticating(user: user, password: password) } catch {
             throw ClientError(.invalidArgument, error.description)
         }
+        return copy
     }
+
+    /// Returns a copy whose connections go through these hosts if they cannot reach a replica directly.
+    ///
+    /// `FlotillaClient` and `ControllerClient` do this by themselves with their endpoints. Call it for a `StatusClient`
+    /// or an `ExportClient`, or to give a server name.
+    ///
+    /// - Parameter serverName: the name to verify in the certificates of `endpoints`, such as `db1` for a port that is
+    ///   forwarded to `localhost`. Other addresses are always verified by their own names.
+    public func connecting(through endpoints: [String], serverName: String? = nil) -> ClientSecurity {
+        var copy = self
+        copy.routes = ClientRoutes(endpoints: endpoints.compactMap { Address(toCall: $0) }, serverName: serverName)
+        return copy
+    }
+
+    /// Keeps the hosts that the caller has chosen.
+    package func connecting(byDefaultThrough endpoints: [String]) -> ClientSecurity {
+        usesTunnels && routes == nil ? connecting(through: endpoints) : self
+    }
+
+    func makeConnectionPool() -> ConnectionPool { ConnectionPool(security: outgoing, routes: routes) }
 }

@@ -23,7 +23,7 @@ public final class ControllerClient: Sendable {
 
     /// Connects with TLS and credentials.
     public init(endpoints: [String], deadline: Duration = .seconds(10), security: ClientSecurity) {
-        connections = ConnectionPool(security: security.outgoing)
+        connections = security.connecting(byDefaultThrough: endpoints).makeConnectionPool()
         self.endpoints = endpoints
         places = Mutex(ControllerPlaces(endpoints))
         self.deadline = deadline

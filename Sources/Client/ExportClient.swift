@@ -54,7 +54,7 @@ public final class ExportClient: Sendable {
     /// - Parameter streams: copies may have an outline. Read their files in order, and then call `finish`.
     package init(idleMax: Duration = .seconds(15), security: ClientSecurity, streams: Bool) {
         (self.idleMax, self.streams) = (idleMax, streams)
-        connections = ConnectionPool(security: security.outgoing)
+        connections = security.makeConnectionPool()
     }
 
     /// Asks the named node, whatever its role; a leader confirms its office first.

@@ -48,10 +48,13 @@ public final class FlotillaClient: Sendable {
     private let spread = Atomic<Int>(0)
     private let isShutDown: Atomic<Bool> = Atomic(false)
 
-    /// - Parameter endpoints: addresses of the controller's nodes, HOST:PORT.
+    /// - Parameter endpoints: HOST:PORT of some hosts, or of hand-run controller nodes. One host is enough: it forwards
+    ///   the connections to replicas that the client cannot reach.
     public init(endpoints: [String], options: Options = Options()) {
+        var options = options
+        options.security = options.security.connecting(byDefaultThrough: endpoints)
         self.options = options
-        watchConnections = ConnectionPool(security: options.security.outgoing)
+        watchConnections = options.security.makeConnectionPool()
         controller = ControllerClient(endpoints: endpoints, deadline: options.deadline, security: options.security)
         state = Mutex(
             ClientState(
@@ -165,7 +168,9 @@ public final class FlotillaClient: Sendable {
 
     // MARK: - Attempts
 
-    static var confused: ClientError { ClientError(.internal, "the server returned an unexpected response type") }
+    package static var confused: ClientError {
+        ClientError(.internal, "the server returned an unexpected response type")
+    }
 
     var hasShutDown: Bool { isShutDown.load(ordering: .relaxed) }
 

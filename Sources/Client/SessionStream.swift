@@ -76,7 +76,7 @@ final class SessionStream: StreamSpeaker {
     }
 
     private func run(_ endpoint: Address, security: ClientSecurity) async {
-        await call(CallPath.session, at: endpoint, security: security.outgoing)
+        await call(CallPath.session, at: endpoint, security: security.outgoing, routes: security.routes)
         outbox.close()
         Self.tell(
             state.withLock { state in

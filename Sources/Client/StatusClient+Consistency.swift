@@ -21,7 +21,7 @@ extension StatusClient {
         }
         let response: Flotilla_V1_CheckResponse = try await call(address, timeout: Self.checkTimeout) {
             client, options in
-            try await Liveness(connections: ConnectionPool(security: connections.security)).whileAlive(endpoint) {
+            try await Liveness(connections: connections.makeSeparatePool()).whileAlive(endpoint) {
                 var request: Flotilla_V1_CheckRequest = Flotilla_V1_CheckRequest()
                 (request.party, request.trustOwnCopy) = (party.wire, trustsNode)
                 return try await Flotilla_V1_Consistency.Client(wrapping: client).check(request, options: options)

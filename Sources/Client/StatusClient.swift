@@ -16,7 +16,7 @@ public final class StatusClient: Sendable {
     /// Connects with TLS and credentials.
     public init(timeout: Duration = .seconds(3), security: ClientSecurity) {
         self.timeout = timeout
-        connections = ConnectionPool(security: security.outgoing)
+        connections = security.makeConnectionPool()
     }
 
     /// Closes the connections to all other nodes.

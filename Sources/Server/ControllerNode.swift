@@ -59,7 +59,7 @@ public final class ControllerNode: Sendable {
                 status, KvService(handler: pipeline), WatchService(hub: watches), ReplicaService(pages: pages),
                 UpgradeService(node: node, controller: .init(activator: activator, monitor: monitor)),
             ] + (placement?.services ?? []), connectionsMax: descriptors.grpc, memory: memory, work: node.work,
-            isReady: { await node.readinessProblems().isEmpty })
+            clusterID: { node.clusterID }, isReady: { await node.readinessProblems().isEmpty })
         do { http = try await status.serveHTTP(pages, connectionsMax: descriptors.http, memory: memory) } catch {
             await node.stop { [listener] in await listener.stop() }
             throw error

@@ -83,7 +83,7 @@ public final class GroupNode: Sendable {
                 AuthService(node: node, editor: nil),
                 RelayService(backend: group, broker: broker, notifier: notifier, waits: waits, caches: caches),
             ], connectionsMax: descriptors.grpc, memory: memory, work: node.work,
-            isReady: { await node.readinessProblems().isEmpty })
+            clusterID: { node.clusterID }, isReady: { await node.readinessProblems().isEmpty })
         do {
             http = try await status.serveHTTP(pages, connectionsMax: descriptors.http, memory: memory)
             if let meters, let port = options.respPort {

@@ -14,9 +14,9 @@ from harness import ROOT, Failure, wait_for
 _generated = tempfile.mkdtemp(prefix="flotilla-proto-")
 subprocess.run(
     ["protoc", "-I" + os.path.join(ROOT, "Proto"), "--python_out=" + _generated,
-     *(os.path.join(ROOT, f"Proto/flotilla/v1/{name}.proto") for name in ("kv", "controller", "hosts", "peer", "status", "watch"))], check=True)
+     *(os.path.join(ROOT, f"Proto/flotilla/v1/{name}.proto") for name in ("kv", "controller", "hosts", "peer", "status", "tunnel", "watch"))], check=True)
 sys.path.insert(0, _generated)
-from flotilla.v1 import controller_pb2, hosts_pb2, kv_pb2, peer_pb2, status_pb2, watch_pb2  # noqa: E402, F401
+from flotilla.v1 import controller_pb2, hosts_pb2, kv_pb2, peer_pb2, status_pb2, tunnel_pb2, watch_pb2  # noqa: E402, F401
 
 sys.path.pop(0)
 shutil.rmtree(_generated)

@@ -37,6 +37,16 @@ import Testing
         return failure.code
     }
 
+    @Test(arguments: 1...8) func anUnreachableLeaderIsNamedInsteadOfTheEndpointThatResponded(seconds: Int) {
+        var run = Run(["host:1"], changes: false, within: .milliseconds(seconds * 1_050))
+        var step = run.begin()
+        while case .ask(let address, _) = step {
+            step = address == "host:1" ? run.refused(.notLeader, leader: "db:5") : run.silent(hasLeft: false)
+        }
+        guard case .failed(let failure) = step else { return #expect(Bool(false)) }
+        #expect(failure.message.hasPrefix("host:1 responds, but the controller's leader at db:5 does not"))
+    }
+
     @Test func eachIsAskedOnceInARound() {
         var run = Run()
         _ = run.begin()

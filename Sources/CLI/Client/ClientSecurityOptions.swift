@@ -4,6 +4,7 @@ import FlotillaCommandSupport
 import FlotillaOpenSSL
 import FlotillaTLS
 import FoundationEssentials
+import Keyspace
 
 /// The TLS and login options of every subcommand that connects to a cluster.
 package struct ClientSecurityOptions: ParsableArguments {
@@ -17,6 +18,10 @@ package struct ClientSecurityOptions: ParsableArguments {
     var tlsCert: String?
     @Option(help: "Client key file (default: FLOTILLA_TLS_KEY).", transform: ArgumentText.path)
     var tlsKey: String?
+    @Option(
+        help: "Verify this name in the endpoints' certificates (default: FLOTILLA_TLS_SERVER_NAME, else their own).",
+        transform: ArgumentText.plain)
+    var tlsServerName: String?
     @Option(help: "Act as this user (default: FLOTILLA_USER, else admin).", transform: ArgumentText.plain)
     var user: String?
     @Option(
@@ -25,15 +30,29 @@ package struct ClientSecurityOptions: ParsableArguments {
     var passwordFile: String?
 
     /// Set by `validate`, so that the files are read once.
-    package private(set) var security: ClientSecurity = .plaintext
+    private var loaded: ClientSecurity = .plaintext
 
-    private enum CodingKeys: CodingKey { case certsDir, tlsCa, tlsCert, tlsKey, user, passwordFile }
+    private enum CodingKeys: CodingKey { case certsDir, tlsCa, tlsCert, tlsKey, tlsServerName, user, passwordFile }
 
     package init() {}
 
     package mutating func validate() throws {
-        do { security = try load() } catch let error as ClientError { throw ValidationError(error.message) }
+        do { loaded = try load() } catch let error as ClientError { throw ValidationError(error.message) }
+        if tlsServerName != nil, !loaded.usesTLS {
+            throw ValidationError("--tls-server-name needs TLS; give --certs-dir or --tls-ca.")
+        }
+        if let serverName, Address(Address(host: serverName, port: 1).description) == nil {
+            throw ValidationError(
+                "--tls-server-name takes a host name or IP address without a port, not \"\(serverName)\".")
+        }
     }
+
+    /// The clients of one command should share the result, so that they choose their route once.
+    package func security(through endpoints: [String]) -> ClientSecurity {
+        loaded.connecting(through: endpoints, serverName: serverName)
+    }
+
+    private var serverName: String? { tlsServerName ?? environmentValue("FLOTILLA_TLS_SERVER_NAME") }
 
     private func load() throws -> ClientSecurity {
         let directory: CertificateDirectory? = (certsDir ?? environmentValue("FLOTILLA_CERTS_DIR")).map { .init($0) }

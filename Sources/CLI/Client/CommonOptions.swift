@@ -14,12 +14,15 @@ package struct ClusterOptions: ParsableArguments {
 
     @OptionGroup(title: "Security") var credentials: ClientSecurityOptions
 
-    package var security: ClientSecurity { credentials.security }
+    /// Set by `validate`.
+    package private(set) var security: ClientSecurity = .plaintext
+
+    private enum CodingKeys: CodingKey { case endpoints, format, timeout, credentials }
 
     package init() {}
 
-    package func validate() throws {
-        _ = try clusterEndpoints(endpoints)
+    package mutating func validate() throws {
+        security = credentials.security(through: try clusterEndpoints(endpoints))
         try require("--timeout", positiveSeconds: timeout)
     }
 

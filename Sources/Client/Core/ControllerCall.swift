@@ -43,6 +43,8 @@ package struct ControllerCall: Sendable {
     /// What the leader said while it couldn't do it: it explains more than the silence of the others.
     private var busy: String?
     private var isCutShort = false
+    /// The leader that an endpoint has named in its latest response.
+    private var redirect: (from: String, to: String)?
 
     private static let patienceMax: Duration = .seconds(3)
     private static let patienceMin: Duration = .milliseconds(500)
@@ -91,7 +93,8 @@ package struct ControllerCall: Sendable {
     package func answered(_ state: inout ControllerState) { (state.leader, state.isProven) = (asked, true) }
 
     package mutating func refused(_ error: KvError, _ state: inout ControllerState, now: Duration) -> Step {
-        last = error.message
+        let named = redirect?.to
+        (last, redirect) = (error.message, nil)
         handshakes.responded(leader: error.leader)
         switch error.code {
         case .invalidArgument: return refusedForGood(.invalidArgument)
@@ -114,6 +117,8 @@ package struct ControllerCall: Sendable {
             busy = nil
             // A hint that can't be called is none.
             let hint = error.leader != asked && Address(toCall: error.leader) != nil ? error.leader : nil
+            if let hint, !endpoints.contains(hint) { redirect = (asked, hint) }
+            if hint != nil, hint == named { last = silence }
             return denied(hint: hint, &state, now)
         case .outcomeUnknown, .answerForgotten, .unknown, .internal, .copyDiffers: mayHaveRun = true
         case .noLeader, .unavailable, .noSpace, .wrongGroup, .sessionExpired: break
@@ -127,9 +132,10 @@ package struct ControllerCall: Sendable {
     /// - Parameter hasLeft: the request may have reached the node.
     package mutating func silent(hasLeft: Bool, _ state: inout ControllerState, now: Duration) -> Step {
         if hasLeft { mayHaveRun = true }
+        if asked == redirect?.from { redirect = nil }
         // The call's end cut it short: it says less than what a leader has said before.
         if !(isCutShort && busy != nil) {
-            last = "no controller answers at \(endpoints.joined(separator: ", "))"
+            last = silence
             busy = nil
         }
         return denied(hint: nil, &state, now)
@@ -140,6 +146,12 @@ package struct ControllerCall: Sendable {
         guard case .handshake = rejection else { return refusedForGood(.failedPrecondition) }
         handshakes.failed(at: asked, last)
         return denied(hint: nil, &state, now)
+    }
+
+    private var silence: String {
+        guard let redirect else { return "no controller answers at \(endpoints.joined(separator: ", "))" }
+        return "\(redirect.from) responds, but the controller's leader at \(redirect.to) does not; check that it runs, "
+            + "and that its port is reachable"
     }
 
     // MARK: - Steps

@@ -22,8 +22,13 @@ public struct DashboardOptions: Sendable {
     package var allowsAnonymous: Bool = true
     /// Returns `nil` for a cluster without managed hosts.
     package var listHosts: HostLister?
+    /// False on a host, whose dashboard must show the replicas that the host cannot reach.
+    package var usesTunnels: Bool = true
 
-    var security: ClientSecurity { ClientSecurity(OutgoingSecurity(tls?.certificates)) }
+    var security: ClientSecurity {
+        ClientSecurity(OutgoingSecurity(tls?.certificates), usesTunnels: usesTunnels)
+            .connecting(byDefaultThrough: controllers)
+    }
 
     public init(
         listen: Address, controllers: [String], interval: Duration = .seconds(5), allowActions: Bool = false,

@@ -26,8 +26,12 @@ public final class ConnectionGate: Sendable {
     public var turnedAway: UInt64 { state.withLock { $0.turnedAway } }
 
     /// False: it must be closed.
-    package func admit(_ channel: any Channel) -> Bool {
-        let address = channel.remoteAddress?.ipAddress ?? ""
+    ///
+    /// - Parameters:
+    ///   - client: the address whose limit applies; `nil` for the channel's remote address.
+    ///   - isInUse: the connection is never evicted as idle.
+    package func admit(_ channel: any Channel, from client: String? = nil, isInUse: Bool = false) -> Bool {
+        let address = client ?? channel.remoteAddress?.ipAddress ?? ""
         let id = ObjectIdentifier(channel)
         let (number, victim) = state.withLock { state -> (ConnectionTable.Number?, (any Channel)?) in
             switch state.table.open(from: address) {
@@ -49,6 +53,7 @@ public final class ConnectionGate: Sendable {
         // listener.
         if let victim { victim.eventLoop.execute { victim.close(promise: nil) } }
         guard let number else { return false }
+        if isInUse { begin(number) }
         channel.closeFuture.whenComplete { [self] _ in
             state.withLock { state in
                 state.table.close(number)

@@ -25,8 +25,8 @@ public final class Connection: Sendable {
     /// Connects in plaintext.
     public convenience init(_ endpoint: Address) { self.init(endpoint, security: .plaintext) }
 
-    package init(_ endpoint: Address, security: OutgoingSecurity) {
-        transport = EndpointTransport(endpoint, security: security)
+    package init(_ endpoint: Address, security: OutgoingSecurity, routes: ClientRoutes? = nil) {
+        transport = EndpointTransport(endpoint, security: security, routes: routes)
         let client = GRPCClient(transport: transport)
         self.client = client
         runner = Task { try? await client.runConnections() }
@@ -44,15 +44,21 @@ public final class Connection: Sendable {
 public final class ConnectionPool: Sendable {
     private let connections = Mutex<[Address: Connection]>([:])
     package let security: OutgoingSecurity
+    private let routes: ClientRoutes?
 
     /// Connects in plaintext.
     public convenience init() { self.init(security: .plaintext) }
 
-    package init(security: OutgoingSecurity) { self.security = security }
+    package init(security: OutgoingSecurity, routes: ClientRoutes? = nil) {
+        (self.security, self.routes) = (security, routes)
+    }
+
+    /// Has the same settings, and its own connections.
+    package func makeSeparatePool() -> ConnectionPool { ConnectionPool(security: security, routes: routes) }
 
     public func connection(to endpoint: Address) -> Connection {
         if let found = connections.withLock({ $0[endpoint] }) { return found }
-        let made = Connection(endpoint, security: security)
+        let made = Connection(endpoint, security: security, routes: routes)
         return connections.withLock { connections in
             if let found = connections[endpoint] { return found }
             connections[endpoint] = made

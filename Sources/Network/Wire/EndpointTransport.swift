@@ -26,13 +26,16 @@ public final class EndpointTransport: ClientTransport, @unchecked Sendable {
 
     private let endpoint: Address
     private let security: OutgoingSecurity
+    private let routes: ClientRoutes?
     private let loop = MultiThreadedEventLoopGroup.singleton.next()
     private let life = AsyncStream<Never>.makeStream()
     private var phase = Phase.idle
     private var attempts: UInt64 = 0
     private var waiting: [(call: OutgoingCall, head: HPACKHeaders)] = []
 
-    init(_ endpoint: Address, security: OutgoingSecurity) { (self.endpoint, self.security) = (endpoint, security) }
+    init(_ endpoint: Address, security: OutgoingSecurity, routes: ClientRoutes?) {
+        (self.endpoint, self.security, self.routes) = (endpoint, security, routes)
+    }
 
     // MARK: - What gRPC asks of it
 
@@ -105,8 +108,9 @@ public final class EndpointTransport: ClientTransport, @unchecked Sendable {
         attempts += 1
         let attempt = attempts
         phase = .connecting(attempt: attempt)
-        let connecting = StreamConnection.dial(endpoint, security, on: loop, windowBytes: Self.windowBytes) {
-            [weak self] connection in
+        let dialer = Dialer(
+            target: endpoint, security: security, routes: routes, loop: loop, windowBytes: Self.windowBytes)
+        let connecting = dialer.dial { [weak self] connection in
             guard let self, case .connecting(attempt) = phase else { return connection.leave() }
             enter(.open(connection))
         }

@@ -15,13 +15,16 @@ package final class Gateway: Sendable {
         let id: [UInt8]
         let controllers: [String]
         let gateways: [String]
+        /// The hosts and replicas to which clients may open tunnels.
+        let destinations: Set<Address>
         let redisRouting: RedisRouting
 
         package init(
-            id: [UInt8], controllers: [String], gateways: [String], respProxy: Bool,
+            id: [UInt8], controllers: [String], gateways: [String], replicas: [String], respProxy: Bool,
             respStandalone: Bool
         ) {
             (self.id, self.controllers, self.gateways) = (id, controllers, gateways)
+            destinations = Set((gateways + replicas).compactMap { Address(toCall: $0) })
             redisRouting = RedisRouting(isProxy: respProxy, isStandalone: respStandalone)
         }
     }
@@ -78,9 +81,10 @@ package final class Gateway: Sendable {
             services: [
                 KvService(handler: pipeline), WatchService(hub: watches),
                 GatewayService(state: state, locator: locator, meters: meters),
+                TunnelService(state: state, sockets: ConnectionGate(countMax: descriptors.grpc / 2)),
                 RelayService(backend: state, broker: broker, notifier: notifier, waits: pipeline.waits, caches: caches),
             ] + services, connectionsMax: descriptors.grpc, memory: memory, work: state.work,
-            isReady: { await state.readinessProblems().isEmpty })
+            clusterID: { state.clusterID }, isReady: { await state.readinessProblems().isEmpty })
         guard let port = options.respPort else {
             redis = nil
             return

@@ -181,6 +181,7 @@ extension Gateway.Cluster {
         let mode = registry.settings.redisMode
         self.init(
             id: registry.clusterID, controllers: registry.controllers, gateways: hosts.map(\.address),
+            replicas: registry.groups.flatMap(\.addresses),
             respProxy: mode == .proxy, respStandalone: mode == .standalone)
     }
 }

@@ -81,9 +81,10 @@ struct BackupVerb: AsyncParsableCommand {
 
         func run() async throws {
             if from.isEmpty {
+                let addresses = try clusterEndpoints(endpoints)
                 let backup = LiveBackup(
-                    controllers: try clusterEndpoints(endpoints),
-                    security: live.credentials.security, out: out, since: since,
+                    controllers: addresses, security: live.credentials.security(through: addresses), out: out,
+                    since: since,
                     rate: try live.transferRate,
                     moveWait: .seconds(min(Double(moveTimeout), ArgumentLimits.waitSecondsMax)), asJSON: format == .json
                 )

@@ -16,7 +16,7 @@ struct RestoreVerb: AsyncParsableCommand {
     @OptionGroup var options: RestoreOptions
     @OptionGroup(title: "Security") var credentials: ClientSecurityOptions
 
-    func run() async throws { try await options.run { LiveCluster(endpoints: $0, security: credentials.security) } }
+    func run() async throws { try await options.run { LiveCluster(endpoints: $0, security: credentials.security(through: $0)) } }
 }
 
 /// A cluster that keys are put into, through its controllers' map.

@@ -40,8 +40,8 @@ struct SnapshotVerb: AsyncParsableCommand {
         var format: OutputFormat = .table
 
         func validate() throws {
-            if [from, node, endpoints].count(where: { $0 != nil }) > 1 {
-                throw ValidationError("Give only one of --endpoints, --node and --from.")
+            if from != nil, node != nil || endpoints != nil {
+                throw ValidationError("Give --endpoints or --node for a running cluster, or --from, not both.")
             }
             if from != nil, live.rate != nil { throw ValidationError("--rate needs a running cluster; omit --from.") }
             if let node { try requireAddress(node, "--node") }
@@ -49,10 +49,12 @@ struct SnapshotVerb: AsyncParsableCommand {
 
         func run() async throws {
             guard let from else {
-                let source: LiveSave.Source =
-                    try node.map { .node($0) } ?? .cluster(clusterEndpoints(endpoints))
+                // The node may be a host, and the default endpoints may be those of another cluster.
+                let addresses = try clusterEndpoints(endpoints ?? environmentValue("FLOTILLA_ENDPOINTS") ?? node)
+                let source: LiveSave.Source = node.map { .node($0) } ?? .cluster(addresses)
                 let save = LiveSave(
-                    security: live.credentials.security, out: out, gid: group, rate: try live.transferRate,
+                    security: live.credentials.security(through: addresses), out: out, gid: group,
+                    rate: try live.transferRate,
                     asJSON: format == .json)
                 return try await interruptible { try await save.run(from: source) }
             }

@@ -23,6 +23,7 @@ struct HostHTTP: Sendable {
             listen: try options.validated(), controllers: [options.address], allowActions: actions.allowActions,
             hosts: actions.allowHost + [Address(options.address)?.host].compactMap { $0 })
         (dashboard.tls, dashboard.allowsAnonymous) = (options.tls, !options.requiresTLS || options.allowsAnonymous)
+        dashboard.usesTunnels = false
         dashboard.listHosts = { try await $0.hosts() }
         let site = DashboardSite(dashboard, version: ServerVersion.current, log: log)
         let controller = ControllerClient(

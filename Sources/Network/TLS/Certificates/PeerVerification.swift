@@ -9,17 +9,25 @@ final class PeerVerification {
     private let dialed: Address?
     /// How messages refer to the peer's certificate.
     private let subject: String
+    /// The socket's address is not the peer's.
+    private let isForwarded: Bool
     private var chainProblem: String?
 
-    init(_ loaded: LoadedCertificates, dialed: Address?, subject: String = "its certificate") {
-        (self.loaded, self.dialed, self.subject) = (loaded, dialed, subject)
+    init(_ loaded: LoadedCertificates, dialed: Address?, serverName: String? = nil, subject: String = "its certificate")
+    {
+        (self.loaded, self.subject, isForwarded) = (loaded, subject, serverName != nil)
+        self.dialed = dialed.map { Address(host: serverName ?? $0.host, port: $0.port) }
     }
 
     private var authorities: TrustedAuthorities { loaded.authorities }
     private var usage: CertificateUsage { dialed == nil ? .clientAuth : .serverAuth }
 
-    /// NIOSSL never matches a host with an underscore, which container runtimes allow.
-    private var checksHostItself: Bool { dialed?.host.contains("_") ?? false }
+    /// NIOSSL never matches a host with an underscore, which container runtimes allow. It compares an IP address only
+    /// with that of the socket.
+    private var checksHostItself: Bool { dialed?.host.contains("_") == true || isForwarded && ipAddress != nil }
+
+    /// In the form that certificates print.
+    private var ipAddress: String? { dialed.flatMap { try? SocketAddress(ipAddress: $0.host, port: 0) }?.ipAddress }
 
     /// Only BoringSSL's verifier can send a specific alert, such as "certificate expired". Listeners therefore keep it
     /// for the CAs of `flotilla cert`, whose certificates it fully supports.
@@ -27,7 +35,7 @@ final class PeerVerification {
 
     func clientHandler() throws -> NIOSSLClientHandler {
         // SNI carries no IP addresses. Without a name, NIOSSL verifies the socket's address.
-        let name = dialed.flatMap { (try? SocketAddress(ipAddress: $0.host, port: 0)) == nil ? $0.host : nil }
+        let name = ipAddress == nil ? dialed?.host : nil
         let context = checksHostItself ? loaded.clientWithoutHostCheck : loaded.client
         if usesBuiltInVerifier { return try NIOSSLClientHandler(context: context, serverHostname: name) }
         return try NIOSSLClientHandler(context: context, serverHostname: name, customVerificationCallback: verify)
@@ -50,7 +58,9 @@ final class PeerVerification {
             return "an intermediate CA in \(authorities.path) has expired; renew it"
         }
         guard let dialed else { return nil }
-        if checksHostItself, peer?.names(host: dialed.host) != true { return hostMismatch(peer) }
+        if checksHostItself, (ipAddress.map { peer?.hosts.contains($0) } ?? peer?.names(host: dialed.host)) != true {
+            return hostMismatch(peer)
+        }
         return loaded.isNode && peer?.identity != .node ? "\(subject) \(HandshakeDiagnosis.notANode)" : nil
     }
 
@@ -72,8 +82,10 @@ final class PeerVerification {
 
     private func hostMismatch(_ peer: CertificateSummary?) -> String {
         let names = peer?.hosts.joined(separator: ", ") ?? ""
+        let isPortForward = dialed?.isLoopback == true && !isForwarded && !loaded.isNode && !names.isEmpty
         return
             "\(subject) is not valid for the host \(dialed?.host ?? ""); it names \(names.isEmpty ? "no hosts" : names)"
+            + (isPortForward ? "; for a forwarded port, give one of them as --tls-server-name" : "")
     }
 
     /// NIOSSL reports neither BoringSSL's reason nor the peer's intermediates.

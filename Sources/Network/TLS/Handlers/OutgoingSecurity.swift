@@ -33,9 +33,11 @@ package struct OutgoingSecurity: Sendable, CustomReflectable {
 
     /// Call it on a new connection's event loop, before adding the application protocol. A failed handshake arrives
     /// there as a `TLSError`.
-    package func secure(_ channel: any Channel, to endpoint: Address) throws {
+    ///
+    /// - Parameter serverName: the host name or IP address to verify, if the socket does not lead straight to it.
+    package func secure(_ channel: any Channel, to endpoint: Address, serverName: String? = nil) throws {
         guard let certificates else { return }
-        let session = TLSSession(certificates, dialed: endpoint)
+        let session = TLSSession(certificates, dialed: endpoint, serverName: serverName)
         try channel.pipeline.syncOperations.addHandlers(session.startVerification().clientHandler(), session)
     }
 }

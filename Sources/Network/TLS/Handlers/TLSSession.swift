@@ -25,16 +25,19 @@ final class TLSSession: ChannelDuplexHandler {
     private let store: CertificateStore
     /// `nil` in a server.
     private let dialed: Address?
+    private let serverName: String?
     /// `nil` on a plaintext connection.
     private var verification: PeerVerification?
     private var writes: CircularBuffer<Write> = CircularBuffer()
     private var context: ChannelHandlerContext?
 
-    init(_ store: CertificateStore, dialed: Address?) { (self.store, self.dialed) = (store, dialed) }
+    init(_ store: CertificateStore, dialed: Address?, serverName: String? = nil) {
+        (self.store, self.dialed, self.serverName) = (store, dialed, serverName)
+    }
 
     /// Starts verifying the peer with the current certificates. The caller installs the result's NIOSSL handler.
     func startVerification() -> PeerVerification {
-        let verification = PeerVerification(store.current, dialed: dialed)
+        let verification = PeerVerification(store.current, dialed: dialed, serverName: serverName)
         self.verification = verification
         return verification
     }

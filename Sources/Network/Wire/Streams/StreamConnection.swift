@@ -117,6 +117,8 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     private var idleSeconds = 0
     /// Set only before the first call, so no request was sent.
     private(set) var handshakeFailure: TLSError?
+    /// In a client, once the server has sent its settings.
+    private(set) var greeting: ServerGreeting = ServerGreeting()
 
     var serves: Bool { if case .server = side { true } else { false } }
 
@@ -126,7 +128,9 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     }
 
     /// Sets a channel up, on its event loop and before it is active.
-    package static func add(to channel: any Channel, _ side: Side, _ limits: Bounds) throws {
+    package static func add(to channel: any Channel, _ side: Side, _ limits: Bounds, greeting: ServerGreeting? = nil)
+        throws
+    {
         let connection = StreamConnection(side, limits)
         var whole = NIOHTTP2Handler.ConnectionConfiguration()
         whole.initialSettings = [
@@ -137,6 +141,7 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
                 ? HTTP2Setting(parameter: .maxConcurrentStreams, value: streamsMax)
                 : HTTP2Setting(parameter: .enablePush, value: 0),
         ]
+        whole.initialSettings += greeting?.settings ?? []
         // By default 200 pings or cancelled calls in half a minute end a connection, with word that none of its calls was begun. But
         // grpc-go pings with nearly every answer, and all calls may time out or be refused at once.
         whole.controlFrameRateLimit.windowLength = .milliseconds(1)
@@ -171,6 +176,12 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     func leave() {
         isLeaving = true
         if streams.isEmpty { context?.eventLoop.execute { [self] in context?.close(promise: nil) } }
+    }
+
+    func ping() {
+        guard let context else { return }
+        write(.ping(HTTP2PingData(), ack: false), context)
+        workSoon()
     }
 
     func forget(_ id: HTTP2StreamID) {
@@ -271,7 +282,7 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
             return context.close(promise: nil)
         }
         setTimer(context)
-        if silentSeconds == limits.pingSeconds { write(.ping(HTTP2PingData(), ack: false), context) }
+        if silentSeconds == limits.pingSeconds { ping() }
         if idleSeconds >= Self.idleSecondsMax {
             isLeaving = true
             // A call that is on its way isn't begun, and its client may make it again.
@@ -299,8 +310,8 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
                 }
             }
             if head.endStream { streams[frame.streamID]?.otherEnded(head.headers) }
-        case .settings(.settings) where !isGreeted:
-            isGreeted = true
+        case .settings(.settings(let settings)) where !isGreeted:
+            (isGreeted, greeting) = (true, ServerGreeting(settings))
             workSoon()
             if case .client(let greeted) = side { greeted(self) }
         case .goAway where !serves:

@@ -11,13 +11,17 @@ package enum CallPath {
     package static let call = "/flotilla.v1.Kv/Call"
     package static let raft = "/flotilla.v1.Peer/Raft"
     package static let watch: String = "/flotilla.v1.Watch/Watch"
+    package static let tunnel: String = "/flotilla.v1.Tunnel/Connect"
 }
 
 extension StreamSpeaker {
     /// Makes a call over a connection of its own. Returns when that has ended or can't be had, or the task is cancelled.
     /// A failed TLS handshake is passed to `heardAll`.
-    package func call(_ path: String, at endpoint: Address, security: OutgoingSecurity) async {
-        let connecting = StreamConnection.dial(endpoint, security, on: MultiThreadedEventLoopGroup.singleton.next()) {
+    package func call(_ path: String, at endpoint: Address, security: OutgoingSecurity, routes: ClientRoutes? = nil)
+        async
+    {
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        let connecting = Dialer(target: endpoint, security: security, routes: routes, loop: loop).dial {
             $0.call(.request(path, at: endpoint, security), self)
             $0.leave()
         }
@@ -38,34 +42,11 @@ extension StreamConnection {
         let closed: EventLoopFuture<TLSError?>
 
         /// On the event loop, right after the channel has connected.
-        fileprivate init(_ channel: any Channel) {
+        init(_ channel: any Channel) {
             let connection: StreamConnection? = try? channel.pipeline.syncOperations.handler(
                 type: StreamConnection.self)
             self.channel = channel
             closed = channel.closeFuture.map { connection?.handshakeFailure }
         }
-    }
-
-    /// - Parameter greeted: on the loop, unless the channel fails or closes before.
-    static func dial(
-        _ endpoint: Address, _ security: OutgoingSecurity, on loop: any EventLoop, windowBytes: Int = 8 << 20,
-        greeted: @escaping @Sendable (StreamConnection) -> Void
-    ) -> EventLoopFuture<Dialed> {
-        // A peer behind a cut link is found out in seconds, not when TCP gives up after minutes.
-        let limits = Bounds(
-            messageBytesMax: CallOptions.responseBytesMax, windowBytes: windowBytes, pingSeconds: 10,
-            silentSecondsMax: 15)
-        let bootstrap: @Sendable () -> ClientBootstrap = {
-            ClientBootstrap(group: loop).channelOption(.recvAllocator, value: receiving).channelInitializer { channel in
-                loop.makeCompletedFuture {
-                    try security.secure(channel, to: endpoint)
-                    try add(to: channel, .client(greeted), limits)
-                }
-            }
-        }
-        if let address = try? SocketAddress(ipAddress: endpoint.numericHost, port: endpoint.port) {
-            return bootstrap().connect(to: address).map { Dialed($0) }
-        }
-        return NamedConnection.open(to: endpoint, on: loop, bootstrap: bootstrap).map { Dialed($0) }
     }
 }

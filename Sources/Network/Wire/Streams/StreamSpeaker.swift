@@ -42,7 +42,7 @@ package protocol StreamBudget: AnyObject {
 /// all that rang before.
 public final class StreamBell: Sendable {
     private let isRung = Atomic(false)
-    private let eventLoop: any EventLoop
+    let eventLoop: any EventLoop
     private let stream: MessageStream
 
     /// It holds the stream, which lets go of it at its end.

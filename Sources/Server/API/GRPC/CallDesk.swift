@@ -61,7 +61,9 @@ final class CallDesk: Sendable {
             for (path, make) in (service as? any SpeakingService)?.calls ?? [:] {
                 add(
                     path,
-                    service is KvService ? memory.clients : service is WatchService ? memory.watchers : memory.peers
+                    service is WatchService
+                        ? memory.watchers
+                        : service is KvService || service is TunnelService ? memory.clients : memory.peers
                 ) { _, _ in
                     { account, principal, login, timeout in
                         make(

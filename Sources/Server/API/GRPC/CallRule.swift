@@ -43,6 +43,8 @@ package struct CallRule: Sendable {
         "Kv/Session": user,
         "Kv/Call": user,
         "Watch/Watch": user,
+        // The destination authorizes each call inside.
+        "Tunnel/Connect": user,
 
         "Auth/WhoAmI": user,
         "Auth/List": admin,

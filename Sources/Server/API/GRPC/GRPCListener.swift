@@ -35,11 +35,13 @@ public final class GRPCListener: Sendable {
     /// - Parameters:
     ///   - connectionsMax: connections at once.
     ///   - memory: what calls are counted in.
+    ///   - clusterID: empty until the server knows its cluster.
     ///   - isReady: what the health service reports.
     package init(
         _ endpoint: Address, tls: ServerTLS? = nil, access: AccessControl, services: [any RegistrableRPCService],
         connectionsMax: Int,
-        memory: MemoryBudget, work: OpenWork = OpenWork(), isReady: @escaping @Sendable () async -> Bool = { true }
+        memory: MemoryBudget, work: OpenWork = OpenWork(), clusterID: @escaping @Sendable () -> [UInt8] = { [] },
+        isReady: @escaping @Sendable () async -> Bool = { true }
     ) async throws {
         try endpoint.checkIsFree()
         let gate = ConnectionGate(countMax: connectionsMax)
@@ -47,6 +49,7 @@ public final class GRPCListener: Sendable {
         for ledger in [memory.clients, memory.peers, memory.watchers] { ledger.showsOut { gate.showOut($0) } }
         let desk = CallDesk(
             services, access: access, gate: gate, memory: memory, work: work, readiness: SharedReadiness(isReady))
+        let servesTunnels = services.contains { $0 is TunnelService }
         let listening: NIOAsyncChannel<Void, Never>
         do {
             listening = try await gate.listen(
@@ -66,7 +69,8 @@ public final class GRPCListener: Sendable {
                     // An error would end the listener.
                     do {
                         try tls?.secure(channel, for: .grpc)
-                        try StreamConnection.add(to: channel, side, Self.limits)
+                        let greeting = ServerGreeting(clusterID: clusterID(), servesTunnels: servesTunnels)
+                        try StreamConnection.add(to: channel, side, Self.limits, greeting: greeting)
                     } catch {
                         channel.close(promise: nil)
                     }
