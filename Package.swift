@@ -100,12 +100,12 @@ var targets: [Target] = [
 
     // Key semantics: commands, their log encoding and their execution on rows. Pure.
     .target(
-        name: "FlotillaDataModel", dependencies: ["Bytes", "Keyspace"], path: "Sources/DataModel",
+        name: "FlotillaDataModel", dependencies: ["Bytes", "FlotillaAuth", "Keyspace"], path: "Sources/DataModel",
         swiftSettings: settings),
 
     // Users, roles and permission checks. Pure.
     .target(
-        name: "FlotillaAuth", dependencies: ["FlotillaDataModel", "Bytes", "Keyspace"], path: "Sources/Auth",
+        name: "FlotillaAuth", dependencies: ["Bytes", "Keyspace"], path: "Sources/Auth",
         swiftSettings: settings),
     .testTarget(name: "AuthTests", dependencies: ["Bytes", "FlotillaAuth", "Keyspace"], swiftSettings: tests),
 
@@ -435,14 +435,18 @@ if !coreOnly {
             swiftSettings: [.swiftLanguageMode(.v6)]),
         .target(
             name: "Client",
-            dependencies: [
-                "FlotillaDataModel", "FlotillaAuth", "Bytes", "FlotillaTLS", "FlotillaClientCore", "Keyspace", "Wire",
-                grpcCore,
-            ],
-            exclude: ["Core"],
-            swiftSettings: settings),
+            dependencies: ["FlotillaAuth", "Bytes", "FlotillaTLS", "FlotillaClientCore", "Keyspace", "Wire", grpcCore],
+            exclude: ["Core", "Data"], swiftSettings: settings),
+        // Sends the server's own commands through the client, for the CLI and the dashboard.
+        .target(
+            name: "FlotillaDataClient",
+            dependencies: ["Bytes", "Client", "FlotillaClientCore", "FlotillaDataModel", "Keyspace"],
+            path: "Sources/Client/Data", swiftSettings: settings),
         .testTarget(
-            name: "ClientTests", dependencies: ["Bytes", "Client", "FlotillaDataModel", "Wire", "Keyspace", protobuf],
+            name: "ClientTests",
+            dependencies: [
+                "Bytes", "Client", "FlotillaDataClient", "FlotillaDataModel", "Wire", "Keyspace", protobuf,
+            ],
             swiftSettings: tests),
         // Who is let in, and how much is held for whom.
         .target(
@@ -520,8 +524,7 @@ if !coreOnly {
         .target(
             name: "FlotillaDashboard",
             dependencies: [
-                "FlotillaDataModel",
-                "FlotillaAuth", "FlotillaTLS",
+                "FlotillaDataClient", "FlotillaDataModel", "FlotillaAuth", "FlotillaTLS",
                 "FlotillaAdmission", "Bytes", "FlotillaCDashboardPages", "Client", "FlotillaDashboardModel",
                 "FlotillaHTTPService", "Keyspace",
                 "FlotillaHealth", "FlotillaPlacement", "FlotillaSharding",
@@ -544,7 +547,7 @@ if !coreOnly {
             dependencies: [
                 "Bytes", "Client", "Engines", "FlotillaCommandSupport", "FlotillaDataModel", "FlotillaInspect",
                 "FlotillaHost", "FlotillaInspectCommands", "FlotillaOpenSSL", "FlotillaPlacement", "FlotillaTLS",
-                "Keyspace", argumentParser,
+                "FlotillaDataClient", "Keyspace", argumentParser,
                 .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
             ],
             path: "Sources/CLI/Client", swiftSettings: settings),
@@ -552,7 +555,7 @@ if !coreOnly {
             name: "FlotillaCommands",
             dependencies: [
                 "FlotillaClientCommands", "FlotillaOpenSSL", "FlotillaHost", "FlotillaPlacement", "FlotillaTelemetry",
-                "FlotillaBackup", "FlotillaDataModel",
+                "FlotillaBackup", "FlotillaDataClient", "FlotillaDataModel",
                 "FlotillaCYAML", "FlotillaHealth", "FlotillaTransfer",
                 "FlotillaAuth", "FlotillaTLS",
                 "FlotillaHTTPService", "Bytes", "FlotillaBench", "Client", "FlotillaCommandSupport",

@@ -1,8 +1,13 @@
 package import FlotillaAuth
-internal import FoundationEssentials
 internal import GRPCCore
 internal import Keyspace
 internal import Wire
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
 
 /// A change of users and roles, as a client requests it. An empty password allows only certificates.
 package enum AuthRequest: Sendable {

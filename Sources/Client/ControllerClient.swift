@@ -1,9 +1,14 @@
 internal import FlotillaClientCore
-internal import FoundationEssentials
 package import GRPCCore
 public import Keyspace
 internal import Synchronization
 package import Wire
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
 
 /// The controller's clients' side: follows the leader, retries with the same request id.
 public final class ControllerClient: Sendable {

@@ -1,9 +1,14 @@
 // Source compatibility with release cada8d8. Tests/Compatibility has programs that use these declarations.
 
 internal import FlotillaClientCore
-public import FoundationEssentials
 public import Keyspace
 public import Wire
+
+#if canImport(FoundationEssentials)
+    public import FoundationEssentials
+#else
+    public import Foundation
+#endif
 
 // MARK: - Calls that took integers and returned protobuf messages
 

@@ -1,9 +1,14 @@
 internal import FlotillaClientCore
-internal import FoundationEssentials
 internal import GRPCCore
 public import Keyspace
 internal import Synchronization
 internal import Wire
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
 
 /// A group's state as files on a node, waiting to be read.
 public struct GroupCopy: Sendable {

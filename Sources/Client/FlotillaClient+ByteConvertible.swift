@@ -1,4 +1,8 @@
-public import FoundationEssentials
+#if canImport(FoundationEssentials)
+    public import FoundationEssentials
+#else
+    public import Foundation
+#endif
 
 /// A key or value argument: a `String` (as UTF-8), `Data` or bytes.
 public protocol ByteConvertible: Sendable {

@@ -1,5 +1,4 @@
 internal import FlotillaClientCore
-internal import FlotillaDataModel
 public import Keyspace
 
 /// Several steps at once, and keys that end.
@@ -31,6 +30,15 @@ extension FlotillaClient {
         return outcome
     }
 
+    /// Sends a command batch in its log encoding. `key` selects the shard.
+    package func send(batch: [UInt8], key: [UInt8], isWrite: Bool) async throws(ClientError) -> KvOutcome {
+        let call = KvCall(.key(key), isWrite: isWrite, end: ClientClock.now + options.deadline)
+        guard case .transacted(let outcome) = try await carryOut(call, { .batch(batch, $0) }).result else {
+            throw Self.confused
+        }
+        return outcome
+    }
+
     /// Sets a value that is there for so long, by the time of its shard. What isn't longer than nothing removes the key.
     public func put(_ key: [UInt8], _ value: [UInt8], for lifetime: Duration) async throws(ClientError) {
         let time = KeyLifetime.lasts(lifetime.wholeMilliseconds)
@@ -50,13 +58,16 @@ extension FlotillaClient {
 
     /// How long a key is there still, by the time of its shard; `nil`: it isn't.
     public func remaining(_ key: [UInt8]) async throws(ClientError) -> Remaining? {
-        try Self.remaining(in: try await transactOnAnyType(KvTransaction([KeyStep(key, .read)])))
+        try await execute(TTLRequest(key: key, change: .none))
     }
 
-    private static func remaining(in outcome: CommandOutcome) throws(ClientError) -> Remaining? {
-        if outcome.answers.last == .absent { return nil }
-        guard let header = outcome.answers.last?.header else { throw confused }
-        return header.expiry.map { .time(.milliseconds(Int64(clamping: $0 - min($0, outcome.time)))) } ?? .endless
+    private func execute(_ request: TTLRequest) async throws(ClientError) -> Remaining? {
+        let outcome: KvOutcome
+        do throws(ClientError) { outcome = try await transact(request.transaction) } catch {
+            guard error.isWrongType else { throw error }
+            outcome = try await send(batch: request.batch, key: request.key, isWrite: request.change != .none)
+        }
+        return try TTLRequest.remaining(in: outcome)
     }
 
     /// What a key has.
@@ -99,10 +110,8 @@ extension FlotillaClient {
     /// Lets a key end after so long, or never (`nil`). Returns how long it is there then; `nil`: it is absent.
     @discardableResult
     public func limit(_ key: [UInt8], to lifetime: Duration?) async throws(ClientError) -> Remaining? {
-        let time = lifetime.map { KeyLifetime.lasts($0.wholeMilliseconds) } ?? .endless
-        // One step: whoever hears of an error knows that neither was done, or that nobody knows.
-        return try Self.remaining(
-            in: try await transactOnAnyType(KvTransaction([KeyStep(key, .limit(time)), KeyStep(key, .read)])))
+        try await execute(
+            TTLRequest(key: key, change: lifetime.map { .set(milliseconds: $0.wholeMilliseconds) } ?? .remove))
     }
 
     func take(_ action: KeyAction, on key: [UInt8]) async throws(ClientError) -> KeyAnswer {

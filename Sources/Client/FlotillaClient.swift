@@ -1,4 +1,4 @@
-internal import FlotillaClientCore
+package import FlotillaClientCore
 package import Keyspace
 internal import Synchronization
 internal import Wire
@@ -168,9 +168,7 @@ public final class FlotillaClient: Sendable {
 
     // MARK: - Attempts
 
-    package static var confused: ClientError {
-        ClientError(.internal, "the server returned an unexpected response type")
-    }
+    package static var confused: ClientError { ClientError(.internal, "the server returned an unexpected response type") }
 
     var hasShutDown: Bool { isShutDown.load(ordering: .relaxed) }
 
@@ -326,7 +324,7 @@ public final class FlotillaClient: Sendable {
     var routes: FlotillaClientCore.RoutingTable { state.withLock { $0.routes } }
 
     /// Asks the controller only if the client has no shard map yet.
-    func loadedRoutes() async throws(ClientError) -> FlotillaClientCore.RoutingTable {
+    package func loadedRoutes() async throws(ClientError) -> FlotillaClientCore.RoutingTable {
         try checkCanStart()
         let end = ClientClock.now + options.deadline
         while true {

@@ -1,7 +1,12 @@
-internal import FoundationEssentials
 internal import GRPCCore
 package import Keyspace
 internal import Wire
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
 
 /// The requests of `flotilla group check`.
 extension StatusClient {

@@ -1,5 +1,5 @@
 import Bytes
-import Client
+import FlotillaDataClient
 import FlotillaDataModel
 import Keyspace
 import Testing

@@ -1,7 +1,12 @@
 internal import FlotillaCCrypto
 package import FlotillaTLS
-internal import Glibc
 internal import Keyspace
+
+#if canImport(Glibc)
+    internal import Glibc
+#else
+    internal import Darwin
+#endif
 
 /// Issues node and client certificates with new P-256 keys.
 package struct CertificateAuthority {

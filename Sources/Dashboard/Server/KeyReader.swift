@@ -1,5 +1,6 @@
 internal import Client
 internal import FlotillaDashboardModel
+internal import FlotillaDataClient
 internal import FlotillaDataModel
 internal import FlotillaHTTPService
 internal import Keyspace

@@ -1,7 +1,12 @@
-internal import Glibc
 internal import NIOCore
 internal import NIOPosix
 internal import Synchronization
+
+#if canImport(Glibc)
+    internal import Glibc
+#else
+    internal import Darwin
+#endif
 
 /// The event loops that all connections of a process share.
 package enum EventLoops {

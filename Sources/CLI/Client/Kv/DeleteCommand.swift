@@ -1,6 +1,7 @@
 import ArgumentParser
 import Client
 import FlotillaCommandSupport
+internal import FlotillaDataClient
 internal import FlotillaDataModel
 import FlotillaInspectCommands
 internal import Glibc

@@ -3,6 +3,7 @@ internal import Bytes
 import Client
 import FlotillaClientCommands
 import FlotillaCommandSupport
+internal import FlotillaDataClient
 internal import FlotillaDataModel
 import FlotillaRestoreCommands
 internal import Keyspace
@@ -16,7 +17,9 @@ struct RestoreVerb: AsyncParsableCommand {
     @OptionGroup var options: RestoreOptions
     @OptionGroup(title: "Security") var credentials: ClientSecurityOptions
 
-    func run() async throws { try await options.run { LiveCluster(endpoints: $0, security: credentials.security(through: $0)) } }
+    func run() async throws {
+        try await options.run { LiveCluster(endpoints: $0, security: credentials.security(through: $0)) }
+    }
 }
 
 /// A cluster that keys are put into, through its controllers' map.

@@ -1,7 +1,12 @@
 internal import Dispatch
-internal import Glibc
 package import Keyspace
 internal import Synchronization
+
+#if canImport(Glibc)
+    internal import Glibc
+#else
+    internal import Darwin
+#endif
 
 /// An endpoint's current certificates. New connections use the newest valid files; open ones are not affected.
 ///

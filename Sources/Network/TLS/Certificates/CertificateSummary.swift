@@ -1,7 +1,12 @@
-internal import FoundationEssentials
 package import Keyspace
 internal import NIOSSL
 internal import SwiftASN1
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
 
 /// The fields of a certificate that Flotilla acts on. Fields that can't be parsed count as absent.
 package struct CertificateSummary: Sendable {

@@ -1,7 +1,16 @@
-internal import FoundationEssentials
-internal import Glibc
 internal import NIOSSL
 internal import SwiftASN1
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
+#if canImport(Glibc)
+    internal import Glibc
+#else
+    internal import Darwin
+#endif
 
 /// The content of a PEM file, without byte order marks, indentation, blank lines and carriage returns.
 package struct PEMFile: Equatable, Sendable {

@@ -1,7 +1,12 @@
-internal import FoundationEssentials
 package import Keyspace
 package import NIOCore
 internal import NIOSSL
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
 
 /// How outgoing connections are encrypted and authenticated.
 package struct OutgoingSecurity: Sendable, CustomReflectable {

@@ -1,7 +1,12 @@
 internal import Bytes
-internal import FoundationEssentials
 internal import GRPCCore
 internal import SwiftProtobuf
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
 
 /// Responds to the requests of `grpc.reflection.v1` and `v1alpha`, which have the same wire format.
 package struct ReflectionIndex: Sendable {

@@ -1,8 +1,13 @@
 package import Bytes
-internal import FoundationEssentials
 package import GRPCCore
 package import Keyspace
 internal import SwiftProtobuf
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
 
 /// The messages of the Watch service. A server encodes responses by hand, because one change can cause thousands.
 package enum WatchFrames {

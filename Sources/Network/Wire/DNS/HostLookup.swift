@@ -1,6 +1,17 @@
-internal import Glibc
 internal import NIOCore
 internal import Synchronization
+
+#if canImport(Glibc)
+    internal import Glibc
+#else
+    internal import Darwin
+#endif
+
+#if canImport(Glibc)
+    let streamSocketType: CInt = CInt(SOCK_STREAM.rawValue)
+#else
+    let streamSocketType: CInt = SOCK_STREAM
+#endif
 
 /// Resolves host names with `getaddrinfo`, each query on its own thread. NIO's resolver uses one serial queue, on
 /// which a name that times out delays all other names.
@@ -58,19 +69,25 @@ enum HostLookup {
     }
 
     private static func start(_ query: Query) {
-        var thread: pthread_t = pthread_t()
         let retained: Unmanaged<Query> = Unmanaged.passRetained(query)
-        let body: @convention(c) @Sendable (UnsafeMutableRawPointer?) -> UnsafeMutableRawPointer? = { argument in
-            guard let argument else { return nil }
-            let query: Query = Unmanaged<Query>.fromOpaque(argument).takeRetainedValue()
-            HostLookup.finish(query, Result { try HostLookup.resolve(query.host) })
-            return nil
-        }
-        guard pthread_create(&thread, nil, body, retained.toOpaque()) == 0 else {
+        #if canImport(Glibc)
+            var thread = pthread_t()
+        #else
+            var thread: pthread_t?
+        #endif
+        let code = pthread_create(&thread, nil, { HostLookup.run($0) }, retained.toOpaque())
+        guard code == 0, let started = thread as pthread_t? else {
             retained.release()
             return finish(query, .failure(Failure(description: "can't start a thread to resolve \(query.host)")))
         }
-        pthread_detach(thread)
+        pthread_detach(started)
+    }
+
+    private static func run(_ argument: UnsafeMutableRawPointer?) -> UnsafeMutableRawPointer? {
+        guard let argument else { return nil }
+        let query = Unmanaged<Query>.fromOpaque(argument).takeRetainedValue()
+        finish(query, Result { try resolve(query.host) })
+        return nil
     }
 
     private static func finish(_ query: Query, _ result: Result<[SocketAddress], any Error>) {
@@ -86,7 +103,7 @@ enum HostLookup {
 
     private static func resolve(_ host: String) throws -> [SocketAddress] {
         var hints: addrinfo = addrinfo()
-        hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
+        hints.ai_socktype = streamSocketType
         var list: UnsafeMutablePointer<addrinfo>?
         let code: Int32 = getaddrinfo(host, nil, &hints, &list)
         guard code == 0, let list else {

@@ -1,7 +1,12 @@
-internal import Glibc
 internal import Keyspace
 internal import NIOCore
 internal import NIOPosix
+
+#if canImport(Glibc)
+    internal import Glibc
+#else
+    internal import Darwin
+#endif
 
 /// Connects to a host by name, and closes the connection when the name has moved to another address.
 enum NamedConnection {
@@ -48,8 +53,14 @@ enum NamedConnection {
     private static func closeIfMoved(_ channel: any Channel, _ host: String) -> EventLoopFuture<Void> {
         let done: EventLoopFuture<Void> = channel.eventLoop.makeSucceededVoidFuture()
         guard let socket = channel as? any SocketOptionProvider else { return done }
-        return socket.getTCPInfo().flatMap { info -> EventLoopFuture<Void> in
-            guard info.tcpi_retransmits > 0 || info.tcpi_probes > 0 else { return done }
+        #if os(Linux)
+            let isStalled = socket.getTCPInfo().map { $0.tcpi_retransmits > 0 || $0.tcpi_probes > 0 }
+        #else
+            // Elsewhere the HTTP/2 keepalive closes the connection.
+            let isStalled = channel.eventLoop.makeSucceededFuture(false)
+        #endif
+        return isStalled.flatMap { isStalled -> EventLoopFuture<Void> in
+            guard isStalled else { return done }
             return HostLookup.addresses(of: host, on: channel.eventLoop).map { addresses in
                 guard !addresses.contains(where: { $0.ipAddress == channel.remoteAddress?.ipAddress }) else { return }
                 // Closes below the TLS handler, which would wait for the peer's close_notify.

@@ -1,8 +1,13 @@
 internal import FlotillaTLS
-internal import FoundationEssentials
 public import GRPCCore
 internal import Keyspace
 package import NIOHPACK
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
 
 /// How a call ends.
 public enum CallStatus: Sendable {

@@ -1,7 +1,12 @@
 package import FlotillaAuth
-internal import FoundationEssentials
 package import Keyspace
 internal import SwiftProtobuf
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
 
 extension Flotilla_V1_Permissions {
     package init(_ grants: Set<Grant>) {

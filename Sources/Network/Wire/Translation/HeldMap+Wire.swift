@@ -1,5 +1,10 @@
-import FoundationEssentials
 public import Keyspace
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 extension HeldMap {
     /// Reads a map, whatever its sender has made of it: rows that name no shard of the map, groups that come twice and

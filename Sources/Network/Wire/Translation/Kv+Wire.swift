@@ -1,5 +1,10 @@
-import FoundationEssentials
 public import Keyspace
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 extension KvRequest {
     /// `nil`: it names no operation that this program knows.

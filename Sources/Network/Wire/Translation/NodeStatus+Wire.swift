@@ -1,6 +1,11 @@
 internal import FlotillaTelemetry
-import FoundationEssentials
 public import Keyspace
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 extension NodeStatus {
     public init(_ wire: Flotilla_V1_NodeStatus) {

@@ -1,5 +1,10 @@
-import FoundationEssentials
 public import Keyspace
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 extension Party {
     public init(_ wire: Flotilla_V1_Party) {

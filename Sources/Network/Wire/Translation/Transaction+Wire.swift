@@ -1,5 +1,10 @@
-import FoundationEssentials
 public import Keyspace
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 extension KvTransaction {
     /// `nil`: it has a step or a condition that this program doesn't know.

@@ -1,4 +1,5 @@
 internal import Client
+internal import FlotillaDataClient
 internal import FlotillaDataModel
 internal import Keyspace
 

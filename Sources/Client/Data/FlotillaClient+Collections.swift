@@ -1,5 +1,5 @@
 internal import Bytes
-internal import FlotillaClientCore
+package import Client
 package import FlotillaDataModel
 package import Keyspace
 
@@ -11,18 +11,15 @@ extension FlotillaClient {
 
     /// Returns the results of a non-empty prefix of the batch.
     func execute(_ batch: CommandBatch) async throws(ClientError) -> CommandOutcome {
-        let encoded = ByteWriter.bytes(batch.encode)
-        let call = KvCall(.key(batch.first.key), isWrite: !batch.isRead, end: ClientClock.now + options.deadline)
-        guard case .transacted(let outcome) = try await carryOut(call, { .batch(encoded, $0) }).result else {
-            throw Self.confused
-        }
+        let outcome = try await send(
+            batch: ByteWriter.bytes(batch.encode), key: batch.first.key, isWrite: !batch.isRead)
         return CommandOutcome(released: outcome)
     }
 
     /// Like `transact`, but reading a collection returns its `CommandResult.header` instead of failing.
     package func transactOnAnyType(_ transaction: KvTransaction) async throws(ClientError) -> CommandOutcome {
         do throws(ClientError) { return CommandOutcome(released: try await transact(transaction)) } catch {
-            guard error.code == .invalidArgument, error.message.hasPrefix("WRONGTYPE") else { throw error }
+            guard error.isWrongType else { throw error }
             return try await execute(Transaction(transaction))
         }
     }

@@ -1,4 +1,4 @@
-package import FlotillaDataModel
+package import FlotillaAuth
 package import Keyspace
 
 extension Rights {

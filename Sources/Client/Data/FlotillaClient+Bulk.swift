@@ -1,4 +1,5 @@
 internal import Bytes
+package import Client
 internal import FlotillaClientCore
 package import FlotillaDataModel
 internal import Keyspace
