@@ -1,4 +1,5 @@
 internal import Engines
+internal import FlotillaCommandSupport
 internal import FoundationEssentials
 
 /// Access to S3. The endpoint and keys are required and rclone's configuration file is ignored, so it never contacts a
@@ -21,8 +22,9 @@ struct Rclone: Sendable {
     init(environment: [String: String] = ProcessInfo.processInfo.environment) throws {
         func value(_ name: String) throws -> String? {
             let file = try environment[name + "_FILE"].flatMap { $0.isEmpty ? nil : try readFile($0, limit: 16 << 10) }
-            let text = file.map { String(decoding: $0, as: UTF8.self) } ?? environment[name]
-            return text?.split(whereSeparator: \.isNewline).first.map(String.init)
+            let text = SecretText.decode(file ?? Array(environment[name, default: ""].utf8))
+            // No key, token, region or URL has white space, so an editor has added it.
+            return String(decoding: text, as: UTF8.self).split(whereSeparator: \.isWhitespace).first.map(String.init)
         }
         func required(_ name: String) throws -> String {
             if let text = try value(name) { return text }

@@ -168,7 +168,9 @@ public final class FlotillaClient: Sendable {
 
     // MARK: - Attempts
 
-    package static var confused: ClientError { ClientError(.internal, "the server returned an unexpected response type") }
+    package static var confused: ClientError {
+        ClientError(.internal, "the server returned an unexpected response type")
+    }
 
     var hasShutDown: Bool { isShutDown.load(ordering: .relaxed) }
 

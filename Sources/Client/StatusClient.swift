@@ -7,6 +7,8 @@ package import Wire
 public final class StatusClient: Sendable {
     /// About 10 s of silence. Long requests are costly to repeat.
     private static let missedProbesMax: Int = 7
+    /// A server may take this long to run `--check-config`.
+    private static let restartCheckTime: Duration = .seconds(10)
 
     let connections: ConnectionPool
     let timeout: Duration
@@ -26,7 +28,7 @@ public final class StatusClient: Sendable {
 
     /// Why the node could not start with its current files. Release 0.2.0 and earlier never report a problem.
     package func restartProblem(at address: String) async throws(ClientError) -> String? {
-        try await call(address, timeout: timeout) { client, options in
+        try await call(address, timeout: timeout + Self.restartCheckTime) { client, options in
             var request = Flotilla_V1_NodeStatusRequest()
             (request.brief, request.checkRestart) = (true, true)
             let response = try await Flotilla_V1_Status.Client(wrapping: client).node(request, options: options)

@@ -132,23 +132,7 @@ public final class NodeDirectory: Sendable {
     public static func open(
         _ path: String, engine: EngineName, role: String, groupId: GroupID, nodeId: UInt64, incarnation: String
     ) throws(EngineError) -> NodeDirectory {
-        if let present = try identity(at: path) {
-            try check(present, at: path, engine: engine, role: role, groupId: groupId, nodeId: nodeId)
-        } else {
-            if let entries = directoryEntries(path) {
-                // What an interrupted first start leaves may be made again.
-                let foreign = entries.filter { !["LOCK", "engine", "staging", "FLOTILLA.new", "RESERVE"].contains($0) }
-                if let first = foreign.first {
-                    throw .mismatch(
-                        "\(path) is not empty and not a node directory (it holds \(first)); choose another directory")
-                }
-                if let used = directoryEntries("\(path)/engine"), !used.isEmpty {
-                    throw .mismatch(
-                        "\(path) holds engine files but no FLOTILLA file; restore that file, or choose another directory"
-                    )
-                }
-            }
-        }
+        try check(path, engine: engine, role: role, groupId: groupId, nodeId: nodeId)
         // Its name is durable before anything is promised in it.
         try makeDirectories(path)
         let lock = try DirectoryLock.working(in: path)
@@ -166,6 +150,25 @@ public final class NodeDirectory: Sendable {
         let directory = NodeDirectory(path: path, identity: identity, lock: lock)
         try directory.staging.empty()
         return directory
+    }
+
+    /// Throws if `open` would refuse the directory. It takes no lock and changes nothing.
+    package static func check(_ path: String, engine: EngineName, role: String, groupId: GroupID, nodeId: UInt64)
+        throws(EngineError)
+    {
+        if let present = try identity(at: path) {
+            return try check(present, at: path, engine: engine, role: role, groupId: groupId, nodeId: nodeId)
+        }
+        // An interrupted first start may have left these.
+        let leftovers = ["LOCK", "engine", "staging", "FLOTILLA.new", "RESERVE"]
+        if let first = directoryEntries(path)?.first(where: { !leftovers.contains($0) }) {
+            throw .mismatch(
+                "\(path) is not empty and not a node directory (it holds \(first)); choose another directory")
+        }
+        if let used = directoryEntries("\(path)/engine"), !used.isEmpty {
+            throw .mismatch(
+                "\(path) holds engine files but no FLOTILLA file; restore that file, or choose another directory")
+        }
     }
 
     /// Whether a server may run on it as this node.

@@ -30,11 +30,7 @@ public final class ControllerNode: Sendable {
         // Before anything is opened.
         let descriptors = DescriptorBudget(limit: OpenFiles.raise(), engine: options.tuning.openFiles)
         let memory = options.memoryBudget
-        // A new directory isn't made for a node that can't listen.
-        if try NodeDirectory.identity(at: options.directory) == nil {
-            for address in try options.addressesToListenOn() { try address.checkIsFree() }
-            try await options.checkEngine(options.engine, controllers: options.cluster)
-        }
+        try await options.checkStart(isDryRun: false)
         let node = try Node(options, log: log) { ControllerMachine() }
         self.node = node
         if descriptors.isTight { node.log.warning("\(DescriptorBudget.tightness)") }

@@ -28,15 +28,9 @@ public final class GroupNode: Sendable {
         let descriptors = DescriptorBudget(
             limit: OpenFiles.raise(), servesRedis: options.respPort != nil, engine: options.tuning.openFiles)
         let memory = options.memoryBudget
-        // A new directory isn't made for a node that can't listen.
-        if try NodeDirectory.identity(at: options.directory) == nil {
-            for address in try options.addressesToListenOn() { try address.checkIsFree() }
-            try await options.checkEngine(options.engine, controllers: options.controllers)
-        }
-        let controllers = ControllerLink(
-            options.controllers, learned: ControllerContact.storedMembers(in: options.directory),
-            security: options.outgoing)
-        let startupMap: ShardMap? = try await Self.checkCluster(options, controllers)
+        try await options.checkStart(isDryRun: false)
+        let controllers = options.controllerLink
+        let startupMap = try await options.checkCluster(controllers)
         let historySignal = HistorySignal()
         let (feedWakeups, wakeFeed) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         let feed = KeyspaceFeed { wakeFeed.yield() }
@@ -145,24 +139,6 @@ public final class GroupNode: Sendable {
                 }
             },
         ]
-    }
-
-    /// A directory of another cluster is refused before it is touched, if a controller can be asked. (If none
-    /// answers the group works without; `DriverRunner` then follows only its own cluster's configs.)
-    ///
-    /// - Returns: the current shard map, if the node has run before and the controller responds.
-    private static func checkCluster(_ options: ServeOptions, _ controllers: ControllerLink) async throws -> ShardMap? {
-        guard let identity = try NodeDirectory.identity(at: options.directory), let own = identity.clusterId,
-            let theirs = await controllers.clusterIDNow()
-        else { return nil }
-        let answered = theirs.hexadecimal
-        guard answered != own else { return await controllers.mapNow().flatMap { $0.clusterID == theirs ? $0 : nil } }
-        throw EngineError.mismatch(
-            """
-            \(options.directory) belongs to cluster \(own), but the controllers at \
-            \(options.controllers.joined(separator: ", ")) belong to cluster \(answered); correct --controllers, \
-            or choose another directory
-            """)
     }
 
     /// Why the node can no longer work, once it can't.

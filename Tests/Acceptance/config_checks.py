@@ -8,8 +8,10 @@ import tempfile
 from pathlib import Path
 
 from checks import check
-from harness import PROGRAM, Cluster, require, wait_for
+from harness import PROGRAM, Cluster, own_mounts, require, wait_for
 from host_network import HostNetwork, shell
+from managed_cluster import ManagedCluster, one_host
+from workstation import own_network
 
 BASE = "gid: 100\nid: 0\ncluster:\n  - localhost:1\n  - localhost:2\ndb: data\n"
 
@@ -33,6 +35,8 @@ def check_config(content, *flags, command=("group", "serve"), **variables):
 
 @check(["rocksdb"])
 def config_sources_are_merged_and_mistakes_are_named(engine):
+    own_mounts()
+    own_network()
     clean = check_config(BASE)
     for saved in (
         BASE.encode("utf-8-sig"),
@@ -111,3 +115,69 @@ def config_ipv6_json_logs_advertised_address_and_memory_limit(engine):
         require(all(re.fullmatch(r"[\d-]+T[\d:]+\.\d{3}Z", event["time"]) for event in events), events[0])
         version = cluster.run("--version").decode().splitlines()[0]
         require({f"{version} started", "shutdown complete"} <= {event["message"] for event in events}, events)
+
+
+@check(["rocksdb"])
+def config_check_and_can_stop_refuse_exactly_what_a_start_refuses(engine):
+    with ManagedCluster(engine, shards=1) as cluster, one_host("lmdb", shards=1).up() as other:
+        host, file = cluster.host, Path(cluster.path, "host.yaml")
+        settings = {"data-dir": host.directory, "listen": host.address, "join": cluster.join, "cache-size": 128}
+        host.arguments = lambda engine=None: ["start", "--config", str(file)]
+
+        def configure(changes):
+            file.write_text("".join(f"{key}: {value}\n" for key, value in (settings | changes).items()))
+
+        def can_stop():
+            return cluster.cli("health", "--can-stop", host.address)[1].decode()
+
+        Path(cluster.path, "notes").mkdir()
+        Path(cluster.path, "notes/todo.txt").touch()
+        mistakes = [
+            ({"engine": "lmdb"}, "add --convert"),
+            ({"advertise": "localhost"}, "add --moved"),
+            ({"data-dir": f"{cluster.path}/notes"}, "no HOST file"),
+            ({"data-dir": f"{file}/data"}, "cannot write to"),
+            ({"listen": f"0.0.0.0:{host.port}", "advertise": "127.0.0.1"}, "others could"),
+            ({"resp-port": other.host.resp_port}, "the port is in use"),
+            ({"resp-password-file": f"{cluster.path}/missing"}, "can't read the password"),
+            ({"join": other.host.address}, "belongs to another cluster"),
+        ]
+        configure({})
+        cluster.up()
+        for changes, cause in mistakes:
+            configure(changes)
+            code, error = host.refusal("--check-config")
+            require(code != 0 and cause in error, f"--check-config with {changes}: exit {code}: {error}")
+            wait_for(f"a refusal of {changes}", lambda cause=cause: cause in can_stop(), 20)
+        configure({"engine": "lmdb", "convert": "true"})
+        before = Path(host.directory, "HOST").read_bytes()
+        require(host.refusal("--check-config")[0] == 0, "a valid file is refused beside its running host")
+        wait_for("permission to stop", lambda: cluster.run("health", "--can-stop", host.address))
+        require(Path(host.directory, "HOST").read_bytes() == before, "a check has changed the directory")
+
+        # With a running controller, a wrong `join` is only a warning.
+        for node in cluster.hosts:
+            node.crash()
+        for changes, cause in mistakes:
+            configure(changes)
+            started, checked = host.refusal(), host.refusal("--check-config")
+            require(started[0] == checked[0] != 0 and cause in started[1], f"{changes}: {started}, but {checked}")
+
+
+@check(["lmdb"])
+def config_check_compares_a_hand_run_node_with_its_directory(engine):
+    with Cluster(engine, groups=(100,), replicas=1, controllers=1, shards=1).up() as cluster:
+        for node in cluster.nodes:
+            cluster.run(*node.arguments(), "--check-config")
+            code, _, error = cluster.cli(*node.arguments("sqlite"), "--check-config")
+            require(code == 1 and "start it with the options that made it" in error, f"exit {code}: {error}")
+
+
+@check(["sqlite"])
+def init_if_needed_can_be_repeated(engine):
+    with one_host(engine) as cluster:
+        cluster.init("--replicas", "1", "--if-needed")
+        cluster.run("kv", "put", "k", "v")
+        code, _, error = cluster.cli("init", "--if-needed")
+        require(code == 0 and "already initialized" in error, f"exit {code}: {error}")
+        require(cluster.cli("init")[0] == 1 and cluster.run("kv", "get", "k") == b"v\n", "init has changed")

@@ -12,6 +12,7 @@ import time
 import traceback
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from pathlib import Path
 from types import SimpleNamespace
 from unittest import mock
 
@@ -69,6 +70,12 @@ def operations():
 
 
 def refusals():
+    for encoding in ("utf-8-sig", "utf-16"):
+        saved = {name: Path(f"{path}.{os.getpid()}.{encoding}") for name, path in ANN.items()}
+        for name, path in saved.items():
+            path.write_text(Path(ANN[name]).read_text(), encoding, newline="\r\n")
+        with Client(HOST, timeout=30, **saved) as other:
+            assert other.get(key("none")) is None
     with Client(HOST, ca_file=ANN["ca_file"], user="ann", password=PASSWORD, timeout=30) as other:
         assert other.get(key("none")) is None and PASSWORD not in repr(other)
     with raises(flotilla.RefusedError, "closed"):

@@ -152,7 +152,7 @@ def scheduled_backups_to_s3_restore_keys_and_users_onto_more_hosts(engine):
             require(not path.is_file() or SECRET.encode() not in path.read_bytes(), f"{path} holds the secret")
 
         secret = Path(new.path, "secret")
-        secret.write_text(SECRET + "\n")
+        secret.write_text(SECRET + "\r\n", "utf-8-sig")
         without_secret = s3_environment(port) | {"AWS_SECRET_ACCESS_KEY": ""}
         new.hosts[0].start(without_secret)
         new.start(without_secret | {"AWS_SECRET_ACCESS_KEY_FILE": str(secret)})

@@ -9,6 +9,7 @@ import FlotillaTLS
 import FoundationEssentials
 import Glibc
 import Logging
+import Synchronization
 
 /// One program under several names: `flotilla` with its verbs, and eRaft's programs, which are links to it.
 package enum Program {
@@ -55,6 +56,8 @@ package enum Program {
                 arguments = translated
             }
             config = try ServerConfig(arguments, environment: ProcessInfo.processInfo.environment)
+            RestartCheck.commandLine.withLock { [arguments, config] in $0 = (arguments, config?.arguments ?? arguments)
+            }
             var command = try await Flotilla.asyncParseAsRoot(config?.arguments ?? arguments)
             if let config, arguments.contains("--check-config") { try StandardOutput.write(config.summary) }
             let node = (command as? GroupVerb.Serve)?.serve ?? (command as? ControllerVerb.Serve)?.serve

@@ -5,6 +5,7 @@ import NIOCore
 /// Why a server can't listen; the sentence names the address and the remedy.
 public struct ListenError: Error, CustomStringConvertible, Sendable {
     public var description: String
+    package var isPortInUse: Bool = false
 
     public init(description: String) { self.description = description }
 }
@@ -25,14 +26,17 @@ extension Address {
         setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &yes, socklen_t(MemoryLayout<Int32>.size))
         // It must not listen: a child process that is starting holds a copy of the socket, which would keep the port.
         guard address.withSockAddr({ bind(descriptor, $0, socklen_t($1)) != 0 }) else { return }
+        let code = errno
         let reason =
-            switch errno {
+            switch code {
             case EADDRINUSE: "the port is in use; stop the process that has it, or choose another port"
             case EADDRNOTAVAIL:
                 "this machine doesn't have that address; give one that it has (a node takes --listen IP:PORT)"
             case EACCES: "not permitted; choose a port above 1023"
-            default: String(cString: strerror(errno))
+            default: String(cString: strerror(code))
             }
-        throw ListenError(description: "can't listen on \(self): \(reason)")
+        var error = ListenError(description: "can't listen on \(self): \(reason)")
+        error.isPortInUse = code == EADDRINUSE
+        throw error
     }
 }

@@ -84,12 +84,17 @@ extension HostAgent {
         if let registry, directory.contents.created.isEmpty {
             try await options.gateway.checkEngine(engine, controllers: registry.controllers)
         }
-        if case let old = directory.contents.address, old != options.address, await ask(old)?.id == id {
+        if case let old = directory.contents.address, old != options.address, !isDryRun, await ask(old)?.id == id {
             throw ServeError("this host still runs at \(old); stop it before you copy its directory", exitCode: 69)
         }
         async let responses = askPeers(options.join + [options.address])
-        if registry != nil { try await report(isStarting: true) }
-        let others = await responses
+        if var trial = registry, isDryRun {
+            // The controller would count a report as this host's heartbeat, so the stored registry decides.
+            if let rejection = trial.admit(makeReport(trial, isStarting: false)) { throw Self.rejected(rejection) }
+        } else {
+            try await report(isStarting: true)
+        }
+        let others = await responses.filter { !isDryRun || $0.id != id }
         if others.contains(where: { $0.address == options.address }) {
             throw ServeError("another host already runs at \(options.address); choose another address", exitCode: 69)
         }
@@ -192,8 +197,8 @@ extension HostAgent {
             var trial = cluster
             if let rejection = trial.admit(makeReport(cluster, isStarting: false)) { throw Self.rejected(rejection) }
             try await options.gateway.checkEngine(engine, controllers: cluster.controllers)
-            try join(cluster)
-        } else if !exchange(&contact.hasLoggedWait, with: true) {
+            if !isDryRun { try join(cluster) }
+        } else if !isDryRun, !exchange(&contact.hasLoggedWait, with: true) {
             log.notice(
                 "waiting for the hosts in --join; for a new cluster, run `flotilla init --endpoints \(options.address)`"
             )
@@ -212,7 +217,10 @@ extension HostAgent {
     private func ask(_ address: String) async -> HostIdentity? {
         do {
             let isMember = registry?.hosts.contains { $0.address == address && $0.state != .removed } == true
-            let request = IdentifyRequest(caller: options.address, expectedCluster: isMember ? registry?.id : nil)
+            let request =
+                isDryRun
+                ? IdentifyRequest()
+                : IdentifyRequest(caller: options.address, expectedCluster: isMember ? registry?.id : nil)
             return try await peers.send(HostRPC.identify, request, to: address, timeout: .seconds(1))
         } catch {
             if error.code != .unavailable, contact.refusedBy.insert(address).inserted {

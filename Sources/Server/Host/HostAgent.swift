@@ -12,6 +12,8 @@ package actor HostAgent {
     private static let idleInterval: Duration = .seconds(5)
 
     let options: HostOptions
+    /// Only `checkCluster` is called. It then leaves no trace, here or on other hosts.
+    let isDryRun: Bool
     let log: Logger
     let peers: StatusClient
     let processID: String = randomID()
@@ -35,10 +37,16 @@ package actor HostAgent {
     var engine: EngineName { directory.contents.engine }
     package var registry: HostRegistry? { directory.contents.registry.map(options.moved.applied) }
 
-    package init(_ options: HostOptions, log: Logger) throws {
-        (self.options, self.log) = (options, log)
+    package init(_ options: HostOptions, isDryRun: Bool, log: Logger) throws {
+        (self.options, self.isDryRun, self.log) = (options, isDryRun, log)
         peers = StatusClient(security: options.gateway.clientSecurity)
-        directory = try HostDirectory(options)
+        directory = try HostDirectory(options, isDryRun: isDryRun)
+    }
+
+    /// The checks of `start` that involve the registry or other hosts, for a dry run.
+    package func checkCluster() async throws {
+        try await checkDirectory()
+        if registry == nil, !options.initializesItself { try await fetchRegistry() }
     }
 
     /// Starts listening. Throws if the cluster rejects the directory.

@@ -28,17 +28,20 @@ struct HostDirectory {
     let path: String
     var contents: Contents
     private var saved: Contents?
-    private let lock: DirectoryLock
+    /// `nil` in a dry run.
+    private let lock: DirectoryLock?
 
     var replicasPath: String { "\(path)/replicas" }
     /// Reporting a count that is not durable would make the directory look outdated after a crash.
     var savedStarts: UInt64 { saved?.starts ?? 0 }
 
     /// Locks the directory, and refuses one that belongs to something else. It writes no file.
-    init(_ options: HostOptions) throws {
+    ///
+    /// - Parameter isDryRun: neither creates nor locks the directory, and never saves.
+    init(_ options: HostOptions, isDryRun: Bool) throws {
         path = options.gateway.directory
-        try makeDirectories(path)
-        lock = try DirectoryLock.making(path)
+        if !isDryRun { try makeDirectories(path) }
+        lock = try isDryRun ? nil : DirectoryLock.making(path)
         saved = try Self.read(path)
         contents = saved ?? Contents(id: randomID(), address: options.address, engine: options.engine ?? .default)
         if contents.registry == nil, let engine = options.engine { contents.engine = engine }
@@ -105,7 +108,7 @@ struct HostDirectory {
     /// Durably replaces the file if the contents have changed.
     mutating func save() throws {
         contents.format = contents.engine.isBuiltIn ? 1 : 2
-        guard contents != saved else { return }
+        guard contents != saved, lock != nil else { return }
         let encoder = JSONEncoder()
         encoder.outputFormatting = .sortedKeys
         try writeFile("\(path)/HOST.new", Array(try encoder.encode(contents)) + [10], sync: true)

@@ -56,9 +56,14 @@ package struct InitSurvey: Sendable {
         (self.own, self.empty, self.hostsMin, self.uptimeMin) = (own, empty, hostsMin, uptimeMin)
     }
 
+    /// Part of the protocol, because `init --if-needed` identifies the refusal by it.
+    private static let initializedSuffix: String = " is already initialized; see `flotilla host list`"
+
     package static func alreadyInitialized(_ address: String) -> KvError {
-        KvError(.failedPrecondition, "the cluster of \(address) is already initialized; see `flotilla host list`")
+        KvError(.failedPrecondition, "the cluster of \(address)\(initializedSuffix)")
     }
+
+    package static func isAlreadyInitialized(_ message: String) -> Bool { message.hasSuffix(initializedSuffix) }
 
     package mutating func record(_ host: HostIdentity, at address: String) { responses[address] = host }
     package mutating func record(failure: String, at address: String) { failures[address] = failure }

@@ -37,7 +37,7 @@ struct ControllerVerb: AsyncParsableCommand {
                 httpPort: serve.httpPort,
                 memoryBudgetMebibytes: serve.memoryBudget, moveRateMebibytes: serve.moveRate)
             try serve.complete(&options)
-            options.restartProblem = RestartCheck(serve).problem
+            if !serve.managed { options.restartProblem = RestartCheck.make(serve.file, passwordFile: nil) }
             options.forwardsRequests = serve.forward
             options.balancesLeaders = serve.leaderBalancing
             try await serve.run(options) {

@@ -56,7 +56,9 @@ struct GroupVerb: AsyncParsableCommand {
             (options.checkIntervalSeconds, options.checkRateMebibytes) = (checkInterval, checkRate)
             try resp.complete(&options)
             try serve.complete(&options)
-            options.restartProblem = RestartCheck(serve, resp).problem
+            if !serve.managed {
+                options.restartProblem = RestartCheck.make(serve.file, passwordFile: resp.respPasswordFile)
+            }
             try await serve.run(options) {
                 let node = try await GroupNode(options, log: serve.logger)
                 return ServeArguments.Running(

@@ -166,7 +166,10 @@ struct ServeArguments: ParsableArguments {
 
     func run(_ options: ServeOptions, _ start: () async throws -> Running) async throws {
         try await reportingStartFailure { try doors.allow(Self.doors(of: options)) }
-        if file.checkConfig { return try StandardOutput.writeLine("the configuration is valid") }
+        if file.checkConfig {
+            try await reportingStartFailure { _ = try await options.checkStart(isDryRun: true) }
+            return try StandardOutput.writeLine("the configuration is valid")
+        }
         let running = try await reportingStartFailure(start)
         let signals = StopSignals(exitWithParent: exitWithParent)
         logger.info("flotilla \(serverBuild) started", metadata: ["engine": "\(engine)", "pid": "\(getpid())"])

@@ -31,6 +31,8 @@ struct InitCommand: AsyncParsableCommand {
     @Option(help: "Move the running cluster with these controllers, HOST:PORT,…, onto the hosts.") var adopt: String?
     @Option(help: "Restore this backup, or the newest of a schedule: a path on the hosts, or s3://BUCKET/PREFIX.")
     var from: String?
+    @Flag(help: "If the cluster exists, keep its settings, wait until it serves, and exit with 0.")
+    var ifNeeded: Bool = false
 
     private var request: InitRequest {
         var request = InitRequest()
@@ -62,7 +64,14 @@ struct InitCommand: AsyncParsableCommand {
         if enableAuth {
             note("if init is interrupted, finish with `flotilla user add NAME` and `flotilla auth enable`")
         }
-        let listing = try await waitUntilReady(after: initialize())
+        let response = try await initialize()
+        let listing = try await waitUntilReady(after: response)
+        guard response != nil else {
+            // An earlier run may have been interrupted before this step.
+            if enableAuth { try await enableAuthentication() }
+            try listing.overview.write(as: cluster.format)
+            return note("the cluster is already initialized")
+        }
         if adopt != nil { note("point all clients at the hosts, then run `flotilla host resume --wait`") }
         if let source = listing.registry.restoreSource {
             note("restored \(source.location), taken at \(timeText(source.createdAt))")
@@ -74,7 +83,8 @@ struct InitCommand: AsyncParsableCommand {
         if adopt == nil { note("the cluster accepts requests") }
     }
 
-    private func initialize() async throws -> InitResponse {
+    /// Returns `nil` if --if-needed finds an existing cluster.
+    private func initialize() async throws -> InitResponse? {
         let (client, request) = (cluster.makeStatusClient(), request)
         let timeout = Duration.seconds(min(cluster.timeout, ArgumentLimits.waitSecondsMax))
         let deadline = ContinuousClock.now + timeout
@@ -83,17 +93,20 @@ struct InitCommand: AsyncParsableCommand {
                 return try await client.initialize(
                     request, at: cluster.addresses[0],
                     timeout: from == nil ? max(timeout, .seconds(30)) : BackupWorker.timeLimit)
-            } catch let error as ClientError { guard error.code == .unavailable, .now < deadline else { throw error } }
+            } catch let error as ClientError {
+                if ifNeeded, InitSurvey.isAlreadyInitialized(error.message) { return nil }
+                guard error.code == .unavailable, .now < deadline else { throw error }
+            }
             try await Task.sleep(for: .milliseconds(200))
         }
     }
 
-    private func waitUntilReady(after response: InitResponse) async throws -> HostListing {
+    private func waitUntilReady(after response: InitResponse?) async throws -> HostListing {
         do {
             return try await PlacementWaiter(cluster).wait { $0.overview.ready || adopt != nil }
         } catch let error as ClientError where error.code == .unavailable {
             // A running controller has named the cause itself.
-            guard let host = response.controllerHost,
+            guard let host = response?.controllerHost,
                 (try? await cluster.makeController().hosts(timeout: .seconds(3))) == nil,
                 let problem = await cluster.makeStatusClient().controllerProblem(on: host)
             else { throw error }

@@ -93,7 +93,7 @@ struct StartCommand: AsyncParsableCommand {
     }
 
     /// The host's flags as those of one node, so that they are validated and loaded in the same way.
-    func asGroupNode() throws -> GroupVerb.Serve {
+    private func asGroupNode() throws -> GroupVerb.Serve {
         let own = [
             "--gid=1", "--id=0", "--cluster=\(address)", "--db=.", "--engine=\(engine ?? .default)",
             "--resp-port=\(ports.redis)",
@@ -113,7 +113,7 @@ struct StartCommand: AsyncParsableCommand {
             engine: engine ?? .default, listen: "\(bound)", httpPort: ports.http,
             memoryBudgetMebibytes: memory.gatewayBudget)
         try node.resp.complete(&gateway)
-        gateway.restartProblem = try RestartCheck(self).problem
+        gateway.restartProblem = RestartCheck.make(file, passwordFile: tuning.respPasswordFile)
         try node.serve.complete(&gateway)
         var options = HostOptions(gateway: gateway, memory: memory)
         (options.join, options.zone) = (commaList(join ?? ""), zone ?? "")
@@ -133,17 +133,20 @@ struct StartCommand: AsyncParsableCommand {
         let options = try hostOptions(node)
         try await node.serve.reportingStartFailure {
             try doors.allow(ServeArguments.doors(of: options.gateway))
-            if file.checkConfig { return try StandardOutput.writeLine("the configuration is valid") }
-            for port in [bound.port, ports.redis, ports.http] {
-                try Address(host: bound.host, port: port).checkIsFree()
-            }
-            try await serve(options, log: node.serve.logger)
+            let (isDryRun, log) = (file.checkConfig, node.serve.logger)
+            // A start must not create the directory if its ports are taken. Beside a running host, a wrong directory
+            // would look like a port conflict.
+            if !isDryRun { try options.gateway.checkPortsAndDirectory(isDryRun: false) }
+            let agent = try HostAgent(options, isDryRun: isDryRun, log: log)
+            guard isDryRun else { return try await serve(agent, options, log: log) }
+            try options.gateway.checkPortsAndDirectory(isDryRun: true)
+            try await agent.checkCluster()
+            try StandardOutput.writeLine("the configuration is valid")
         }
     }
 
-    private func serve(_ options: HostOptions, log: Logger) async throws {
+    private func serve(_ agent: HostAgent, _ options: HostOptions, log: Logger) async throws {
         let signals = StopSignals(exitWithParent: exitWithParent)
-        let agent = try HostAgent(options, log: log)
         try await agent.start()
         try await HostHTTP(options: options.gateway, actions: dashboard, agent: agent).serve(log: log)
         log.notice(

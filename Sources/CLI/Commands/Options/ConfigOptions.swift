@@ -7,6 +7,6 @@ struct ConfigOptions: ParsableArguments {
             "Read flags from a YAML file. FLOTILLA_SERVER_<FLAG> variables override it, and flags override both.",
             valueName: "file"), completion: .file())
     var config: String?
-    @Flag(help: "Validate the configuration and certificates, then exit without starting.")
+    @Flag(help: "Run the checks of a start, and exit without starting or changing anything.")
     var checkConfig: Bool = false
 }
