@@ -119,7 +119,9 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     private(set) var handshakeFailure: TLSError?
     /// In a client, once the server has sent its settings.
     private(set) var greeting: ServerGreeting = ServerGreeting()
+    private var hasCalledWatch: Bool = false
 
+    var hasWatch: Bool { hasCalledWatch && !streams.isEmpty }
     var serves: Bool { if case .server = side { true } else { false } }
 
     private init(_ side: Side, _ limits: Bounds) {
@@ -167,6 +169,7 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
             return false
         }
         idleSeconds = 0
+        if head.first(name: ":path") == CallPath.watch { hasCalledWatch = true }
         open(HTTP2StreamID(nextStream), head: head, StreamCall(speaker, greets: true), context)
         nextStream += 2
         return true

@@ -9,6 +9,8 @@ final class RouteMonitor: ChannelDuplexHandler, @unchecked Sendable {
     typealias OutboundIn = NIOAny
 
     private static let interval: TimeAmount = .milliseconds(250)
+    /// A watch writes nothing after its request, so its connection needs regular PINGs.
+    private static let watchInterval: TimeAmount = .seconds(1)
 
     let route: Route
     private let dialer: Dialer
@@ -20,6 +22,7 @@ final class RouteMonitor: ChannelDuplexHandler, @unchecked Sendable {
     private var hasPinged: Bool = false
     private var isRacing: Bool = false
     private var timer: Scheduled<Void>?
+    private var watchPings: RepeatedTask?
 
     init(_ route: Route, _ connection: StreamConnection, _ dialer: Dialer, _ routes: ClientRoutes) {
         (self.route, self.connection, self.dialer, self.routes) = (route, connection, dialer, routes)
@@ -33,6 +36,7 @@ final class RouteMonitor: ChannelDuplexHandler, @unchecked Sendable {
     func handlerRemoved(context: ChannelHandlerContext) {
         self.context = nil
         timer.take()?.cancel()
+        watchPings.take()?.cancel()
         routes.remove(self)
     }
 
@@ -60,6 +64,12 @@ final class RouteMonitor: ChannelDuplexHandler, @unchecked Sendable {
         let now = dialer.loop.now
         silentSince = now
         if timer == nil { check(at: now + Self.interval) }
+        guard watchPings == nil, connection?.hasWatch == true else { return }
+        watchPings = dialer.loop.scheduleRepeatedTask(initialDelay: Self.watchInterval, delay: Self.watchInterval) {
+            [self] _ in
+            guard connection?.hasWatch == true else { return watchPings.take()?.cancel() ?? () }
+            if silentSince == nil { connection?.ping() }
+        }
     }
 
     private func check(at deadline: NIODeadline) {
