@@ -202,6 +202,8 @@ def results(cluster, identity):
                     continue
                 allowed = HOST_RPCS.get(method, NODE)
             target = controller if service in ("Controller", "Hosts") else node
+            if service == "Tunnel":
+                allowed, target = USER, cluster.host
             yield method, allowed, cluster.call(identity, target, f"{service}/{method}")[0]
     # The malformed request ends a stream that was allowed.
     for allowed, method in [

@@ -442,7 +442,7 @@ def a_live_save_says_in_one_line_what_is_wrong(engine):
         fails(save + [full, "--endpoint", node.address], 1, "is not empty")
         fails(save + [fresh, "--endpoint", node.address, "--group", "7"], 2, "belongs to group 100, not group 7")
         fails(save + [fresh, "--endpoint", node.address, "--rate", "fast"], 64, "--rate takes bytes per second")
-        fails(save + [fresh, "--node", node.address, "--from", full], 64, "only one of")
+        fails(save + [fresh, "--node", node.address, "--from", full], 64, "not both")
         fails(backup + [fresh, "--controllers", f"127.0.0.1:{port}"], 69, "no controller answers")
         fails(backup + [full, "--controllers", cluster.endpoints], 1, "is not empty")
         fails(backup + [fresh, "--controllers", node.address], 69, "no controller answers")

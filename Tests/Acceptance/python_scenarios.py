@@ -70,12 +70,11 @@ def operations():
 
 
 def refusals():
-    for encoding in ("utf-8-sig", "utf-16"):
-        saved = {name: Path(f"{path}.{os.getpid()}.{encoding}") for name, path in ANN.items()}
-        for name, path in saved.items():
-            path.write_text(Path(ANN[name]).read_text(), encoding, newline="\r\n")
-        with Client(HOST, timeout=30, **saved) as other:
-            assert other.get(key("none")) is None
+    saved = {name: Path(f"{path}.{os.getpid()}") for name, path in ANN.items()}
+    for name, path in saved.items():
+        path.write_text(Path(ANN[name]).read_text(), "utf-8-sig", newline="\r\n")
+    with Client(HOST, timeout=30, **saved) as other:
+        assert other.get(key("none")) is None
     with Client(HOST, ca_file=ANN["ca_file"], user="ann", password=PASSWORD, timeout=30) as other:
         assert other.get(key("none")) is None and PASSWORD not in repr(other)
     with raises(flotilla.RefusedError, "closed"):

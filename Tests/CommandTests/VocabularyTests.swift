@@ -28,7 +28,7 @@ import Testing
         ("start --check-interval 5x", "such as 500ms"), ("start --move-timeout 400d", "0 to 31536000 seconds"),
         ("start --heartbeat-interval 1m", "10 to 10000 milliseconds"), ("status --timeout 1GiB", "such as 500ms"),
         ("backup create --out b --from d --endpoints a:1", "not both"),
-        ("snapshot save --out s --node a:1 --endpoints a:1", "only one of"),
+        ("snapshot save --out s --node a:1 --from d", "not both"),
     ])
     func refusalsNameTheRemedy(line: String, remedy: String) throws {
         let error = try #require(throws: (any Error).self) { try parse(line) }

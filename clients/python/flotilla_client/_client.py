@@ -226,7 +226,5 @@ def _security(
 def _pem(name: str, path: str | os.PathLike[str] | None) -> bytes | None:
     if path is not None and "-----BEGIN" in str(path):
         raise ValueError(f"{name} takes a path, not the file's contents")
-    if path is None:
-        return None
-    # PEM is ASCII, so this drops a byte order mark and decodes UTF-16.
-    return bytes(byte for byte in Path(path).read_bytes() if 0 < byte < 0x80)
+    # gRPC does not skip a byte order mark.
+    return None if path is None else Path(path).read_bytes().replace(b"\xef\xbb\xbf", b"")
