@@ -65,14 +65,42 @@ def package_install_gives_valid_units_manual_and_completions(engine):
         run("bash", "-ec", 'source "$0"; complete -p flotilla', f"{path}/share/bash-completion/completions/flotilla")
 
 
-@check(["rocksdb"])
-def package_bootstrap_names_an_unsupported_rocksdb(engine):
+def bootstrap(swift="Swift version 6.2 (swift-6.2-RELEASE)", rocksdb="7.8.3"):
+    """Runs scripts/bootstrap on a mock system without packages. Returns the exit code and the messages."""
+    mocks = {
+        "swift": f"echo '{swift}'",
+        "pkg-config": f"echo {rocksdb}",
+        "dpkg-query": "exit 1",
+        "apt-get": "exit 0",
+        "sudo": "exit 0",
+    }
     with tempfile.TemporaryDirectory() as path:
-        Path(path, "rocksdb.pc").write_text("Name: rocksdb\nDescription: old\nVersion: 6.11.4\n")
-        done = subprocess.run(
-            [f"{ROOT}/scripts/bootstrap"], env=os.environ | {"PKG_CONFIG_PATH": path}, capture_output=True, check=False
-        )
-        require(done.returncode == 69 and b"RocksDB 6.11.4" in done.stderr, done.stderr)
+        for name, body in mocks.items():
+            Path(path, name).write_text(f"#!/bin/sh\n{body}\n")
+            Path(path, name).chmod(0o755)
+        environment = {"PATH": f"{path}:{os.environ['PATH']}"}
+        command = [f"{ROOT}/scripts/bootstrap", "--yes"]
+        done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+        return done.returncode, done.stderr
+
+
+@check(["rocksdb"])
+def package_bootstrap_checks_versions_before_it_installs(engine):
+    for system, cause in [
+        ({"swift": "Swift version 6.0.3 (swift-6.0.3-RELEASE)"}, "is Swift 6.0.3; install Swift 6.2"),
+        ({"swift": "Swift version 5.10.1 (swift-5.10.1-RELEASE)"}, "is Swift 5.10.1; install Swift 6.2"),
+        ({"swift": "python-swiftclient 4.7.0"}, "no Swift version (python-swiftclient 4.7.0)"),
+        ({"rocksdb": "6.11.4"}, "RocksDB 6.11.4 is not supported"),
+        ({"rocksdb": "7.7.8"}, "RocksDB 7.7.8 is not supported"),
+    ]:
+        code, messages = bootstrap(**system)
+        require(code == 69 and cause in messages and "will install" not in messages, (system, code, messages))
+    for version in ("6.2-dev", "6.10.1", "7.0"):
+        code, messages = bootstrap(swift=f"Swift version {version} (swift-{version})")
+        require(code == 0 and "installed" in messages, (version, code, messages))
+    for version in ("7.8.3", "7.10.2", "8.9.1", "9.10.0", "10.2.1", "11.8.0", "12.0.0"):
+        code, messages = bootstrap(rocksdb=version)
+        require(code == 0 and ("warning" in messages) == (version == "12.0.0"), (version, code, messages))
 
 
 @check(["rocksdb"])
