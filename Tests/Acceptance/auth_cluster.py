@@ -24,7 +24,7 @@ def basic(user, password=PASSWORD):
     return "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()
 
 
-class RawErrors(redis.connection.PythonParser):
+class RawErrors(redis.connection.DefaultParser):
     def parse_error(self, response):
         return redis.ResponseError(response)
 

@@ -10,7 +10,7 @@ from auth_cluster import PASSWORD, AuthCluster, Redis
 from checks import check
 from cluster_fixtures import STORE
 from harness import require, wait_for
-from tls_checks import CA, CLIENT, NODE, flags, issue, require_in, require_refusal, small_cluster, tool
+from tls_checks import CA, CLIENT, NODE, STRICT_CA, flags, issue, require_in, require_refusal, small_cluster, tool
 
 CONSTRAINED = CA + "\nnameConstraints=critical,permitted;IP:127.0.0.0/255.0.0.0,permitted;DNS:example.com"
 PSS = ["-sigopt", "rsa_padding_mode:pss", "-sigopt", "rsa_pss_saltlen:max"]
@@ -31,7 +31,7 @@ def create_ca(kind, certs):
         return issue(ca, "Root", CA, key="genpkey -quiet -algorithm rsa-pss")
     if kind == "name-constraints":
         return issue(ca, "Root", CONSTRAINED)
-    expired = issue(certs / "expired", "Root", CA, days=-1)
+    expired = issue(certs / "expired", "Root", CA, days=0)
     renewed = issue(certs / "renewed", "Root", CA, key=f"pkey -in {expired}.key")
     concatenate(ca, expired, renewed)
     shutil.copy(f"{renewed}.key", f"{ca}.key")
@@ -86,7 +86,7 @@ def send_with_handshake(cluster, request, closes):
 @check(["lmdb"])
 def tls_serves_requests_that_arrive_with_the_handshake(engine):
     with AuthCluster(engine, resp=True) as cluster:
-        issue(Path(cluster.certs, "ca"), "Root", CA)
+        issue(Path(cluster.certs, "ca"), "Root", STRICT_CA)
         cluster.run("cert", "create-node", "127.0.0.1", "--overwrite")
         cluster.run("cert", "create-client", "admin", "--overwrite")
         cluster.up()
@@ -115,7 +115,7 @@ def tls_refuses_invalid_chains_with_their_cause(engine):
         require_cause("critical extension", NODE + "\n1.2.3.4=critical,ASN1:NULL")
         require_cause("RSA-PSS", key="genpkey -quiet -algorithm rsa-pss")
         middle = certs / "middle"
-        require_cause("invalid CA: certificate has expired", issuer=issue(middle, "Middle", CA, ca, days=-1))
+        require_cause("invalid CA: certificate has expired", issuer=issue(middle, "Middle", CA, ca, days=0))
         require_cause("invalid CA", issuer=issue(middle, "Middle", "basicConstraints=CA:false", ca))
         for present, absent in (("clientAuth", "serverAuth"), ("serverAuth", "clientAuth")):
             issue(middle, "Middle", f"{CA}\nextendedKeyUsage={present}", ca)

@@ -15,6 +15,9 @@ from redis_checks import Line
 
 RUBY = """
 require "redis"
+# Version 5 has moved the cluster client into a gem of its own.
+SEPARATE = Redis::VERSION.to_i >= 5
+require "redis-clustering" if SEPARATE
 class Lie < StandardError; end
 $stdout.sync = true
 token, *ports = ARGV
@@ -22,7 +25,8 @@ number = 0
 client = nil
 until $stdin.closed?
   begin
-    client ||= Redis.new(cluster: ports.map { |port| "redis://127.0.0.1:#{port}" }, timeout: 5)
+    nodes = ports.map { |port| "redis://127.0.0.1:#{port}" }
+    client ||= SEPARATE ? Redis::Cluster.new(nodes: nodes, timeout: 5) : Redis.new(cluster: nodes, timeout: 5)
     client.set("ruby #{number}", number.to_s)
     raise Lie, "ruby #{number} has another value" unless client.get("ruby #{number}") == number.to_s
     _, count = client.pipelined { |pipe| pipe.call("FLOTILLA.SESSION", token, number + 1); pipe.incr("ruby's count") }

@@ -11,6 +11,7 @@ import socket
 import ssl
 import subprocess
 import tempfile
+import time
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -27,6 +28,8 @@ from rpc import kv_pb2
 NODE = "extendedKeyUsage=serverAuth,clientAuth\nsubjectAltName=IP:127.0.0.1"
 CLIENT = "extendedKeyUsage=clientAuth"
 CA = "basicConstraints=critical,CA:true"
+# Python 3.13 trusts only a CA that states its key usage.
+STRICT_CA = CA + "\nkeyUsage=keyCertSign"
 PLAINTEXT = {"FLOTILLA_CERTS_DIR": ""}
 
 
@@ -40,14 +43,16 @@ def require_in(expected, text):
 
 
 def issue(stem, name, extensions, issuer=None, days=90, key="ecparam -genkey -name prime256v1", options=()):
-    """Writes STEM.crt and STEM.key with openssl."""
+    """Writes STEM.crt and STEM.key with openssl. With `days=0`, the certificate has expired on return."""
     Path(f"{stem}.key").write_bytes(subprocess.check_output(["openssl", *key.split()]))
     Path(f"{stem}.ext").write_text(extensions)
     request = tool("openssl", "req", "-new", "-key", f"{stem}.key", "-subj", f"/O=Example/CN={name}")
     signer = ["-CA", f"{issuer}.crt", "-CAkey", f"{issuer}.key"] if issuer else ["-signkey", f"{stem}.key"]
     said = tool("openssl", "x509", "-req", *signer, "-days", days, "-extfile", f"{stem}.ext", "-out", f"{stem}.crt",
                 *options, stdin=request)
-    require(Path(f"{stem}.crt").exists(), said)
+    require(Path(f"{stem}.crt").exists() and Path(f"{stem}.crt").stat().st_size, said)
+    if days == 0:
+        time.sleep(1)
     return stem
 
 
@@ -106,8 +111,8 @@ def tls_serves_other_clients_with_openssl_certificates(engine):
     """An RSA root in a bundle, a P-384 intermediate, an RSA node and an Ed25519 client, with a BOM and CRLF."""
     with small_cluster(engine, secure=True) as cluster:
         certs = Path(cluster.certs)
-        root = issue(certs / "root", "Root", CA, key="genrsa 2048")
-        middle = issue(certs / "middle", "Middle", CA, root, key="ecparam -genkey -name secp384r1")
+        root = issue(certs / "root", "Root", STRICT_CA, key="genrsa 2048")
+        middle = issue(certs / "middle", "Middle", STRICT_CA, root, key="ecparam -genkey -name secp384r1")
         issue(certs / "tls", "flotilla-node", NODE, middle, key="genrsa -traditional 2048")
         other = issue(certs / "other", "ann", CLIENT, root, key="genpkey -algorithm ed25519")
         (certs / "node.crt").unlink()
@@ -155,7 +160,7 @@ def tls_failures_name_their_cause(engine):
 
         foreign = issue(certs / "foreign", "Foreign", CA)
         bad_servers = {
-            "expired on": issue(certs / "expired", "flotilla-node", NODE, ca, days=-1),
+            "expired on": issue(certs / "expired", "flotilla-node", NODE, ca, days=0),
             "not valid for the host 127.0.0.1": issue(certs / "host", "flotilla-node", NODE + "0", ca),
             "not signed by a CA": issue(certs / "stranger", "flotilla-node", NODE, foreign),
         }

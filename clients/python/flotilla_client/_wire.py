@@ -3,7 +3,8 @@
 import base64
 from typing import Any
 
-from google.protobuf import any_pb2, descriptor_pb2, descriptor_pool, empty_pb2, message_factory, unknown_fields
+from google.protobuf import any_pb2, descriptor_pb2, descriptor_pool, empty_pb2, message_factory
+from google.protobuf.unknown_fields import UnknownFieldSet
 
 from ._descriptors import ENCODED
 
@@ -38,7 +39,7 @@ def enum_name(enum: str, number: int) -> str:
 def error_in(status: bytes) -> Any:
     """The Error in an encoded google.rpc.Status, or an empty one."""
     error = Error()
-    for field in unknown_fields.UnknownFieldSet(empty_pb2.Empty.FromString(status)):
+    for field in UnknownFieldSet(empty_pb2.Empty.FromString(status)):
         if field.field_number == _STATUS_DETAILS:
             any_pb2.Any.FromString(field.data).Unpack(error)
     return error
