@@ -19,6 +19,7 @@ from engine_checks import OTHER
 from harness import ROOT, Cluster, free_ports, require, wait_for
 from managed_cluster import ManagedCluster, one_host, two_groups
 from placement_checks import shard_of
+from redis_versions import ADDED_COMMANDS, ARITIES, as_redis_7
 from restore_checks import back_up, restore, stop as stop_nodes
 
 
@@ -593,12 +594,12 @@ def redis_clients_hear_what_redis_says(engine):
                         line.ask("HELLO", "3")
                 for text in FORMS:
                     expected, found = (line.ask(*words(text)) for line in (theirs, ours))
-                    if form(expected) != form(found):
+                    if form(as_redis_7(text, expected)) != form(found):
                         different.append(f"RESP{version} {text}: redis {expected!r:.400}, flotilla {found!r:.400}")
                 different += [f"RESP{version} {sentence}" for sentence in differences(theirs, ours, DIALOGUE)]
         different += described_otherwise(port, door)
         require(not different, f"{len(different)} answers differ: " + "; ".join(different[:12]))
-        absent, named = absent_commands(port, door), commands_said_to_be_absent()
+        absent, named = absent_commands(port, door) - ADDED_COMMANDS, commands_said_to_be_absent()
         require(absent == named, f"docs/reference/redis-commands.md doesn't say why {sorted(absent - named)} aren't there, "
                                  f"and says it of {sorted(named - absent)}, which are")
         # Who has said everything and ends his side is still answered.
@@ -646,7 +647,7 @@ def redis_clients_are_asked_for_the_password_as_redis_does_and_nobody_sees_it(en
         node = cluster.up().host
         with redis_server(cluster.path, password="sesame") as port, Line(port) as theirs, Line(node.resp_port) as ours:
             for text in GUARDED.split("\n"):
-                answers = [line.ask(*words(text)) for line in (theirs, ours)]
+                answers = [as_redis_7(text, theirs.ask(*words(text))), ours.ask(*words(text))]
                 expected, found = (form(answer) if isinstance(answer, tuple) else answer for answer in answers)
                 require(expected == found, f"{text}: redis {expected!r}, flotilla {found!r}")
         require(said_after(gets(*"kkkk"), node.resp_port).count(b"-NOAUTH") == 4, "a pipeline is read without the password")
@@ -664,7 +665,7 @@ def differences(theirs, ours, dialogue):
         if text.startswith("TTL ") and expected[1:].isdigit() and found[1:].isdigit():
             if abs(int(expected[1:]) - int(found[1:])) <= round(2 * (time.monotonic() - times[-16:][0])):
                 continue
-        if expected != found:
+        if as_redis_7(text, expected) != found:
             different.append(f"{text}: redis {expected!r}, flotilla {found!r}")
     return different
 
@@ -676,7 +677,9 @@ def described_otherwise(theirs, ours):
         if not isinstance(info, tuple):
             return None
         fields = dict(zip(docs[2][1::2], docs[2][2::2]))
-        return (len(info), info[1:3], info[4:7], {b"+write", b"+readonly"} & set(info[3]), fields[b"$group"], b"$summary" in fields)
+        arity = ARITIES.get(info[1:3], info[2]) if line is redis else info[2]
+        flags = {b"+write", b"+readonly"} & set(info[3])
+        return (len(info), info[1], arity, info[4:7], flags, fields[b"$group"], b"$summary" in fields)
 
     with Line(theirs) as redis, Line(ours) as line:
         pairs = [(described(redis, name[1:]), described(line, name[1:])) for name in line.ask("COMMAND", "LIST")[1:]]

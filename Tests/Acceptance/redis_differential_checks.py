@@ -11,6 +11,7 @@ from checks import check
 from harness import MIXED, free_ports, require, wait_for
 from managed_cluster import one_host
 from redis_checks import Line, can_connect
+from redis_versions import is_redis_7, version_independent, without_changed_fields
 
 # Lower-case words are drawn from VALUES. [x] is optional, and a|b is a choice.
 TEMPLATES = {
@@ -174,12 +175,15 @@ def execute(line, commands, manner):
 
 def compare(theirs, ours, seed, steps):
     generator, version = Generator(seed), 2 + seed % 2
+    is_same_version = is_redis_7(theirs)
     for line in (theirs, ours):
         line.ask("HELLO", version)
         line.ask("FLUSHDB")
     for step in range(steps):
         kind = generator.choice([*TEMPLATES, "zset", "stream"])
         commands = [generator.command(kind) for _ in range(generator.choice([1, 1, 6]))]
+        if not is_same_version:
+            commands = list(version_independent(commands))
         fixed = [words for words in commands if words[0] not in RANDOM]
         blocks = any(re.match("B[LRZ]", words[0]) for words in fixed)
         manner = "multi" if blocks else generator.choice([None, None, "multi", SCRIPT % version])
@@ -190,6 +194,8 @@ def compare(theirs, ours, seed, steps):
             )
         ] + [(words, *compare_random(theirs, ours, words)) for words in commands if words[0] in RANDOM]
         for words, expected, found in results:
+            if words[0] == "XINFO" and not is_same_version:
+                expected, found = without_changed_fields(expected), without_changed_fields(found)
             if not same(expected, found):
                 text = f"seed {seed}, step {step}, {manner}: {' '.join(words)}: Redis {expected}, Flotilla {found}"
                 require(False, re.sub("L{99,}", lambda match: f"L*{len(match[0])}", text))

@@ -10,6 +10,7 @@ from managed_cluster import one_host
 from redis_checks import Line
 from redis_differential_checks import SCRIPT, Generator, execute, same, standalone_redis
 from redis_mode_checks import equal
+from redis_versions import ADDED_CLIENT_FIELDS
 
 # No reply depends on the order of equal distances or of equal ALPHA weights, which Redis leaves open.
 TEMPLATES = {
@@ -176,6 +177,6 @@ def redis_client_info_has_the_fields_of_redis(engine):
         standalone_redis(cluster.path) as port,
     ):
         for expected, found in zip(client_states(port), client_states(cluster.host.resp_port), strict=True):
-            equal(list(found), [*expected, "lib-name", "lib-ver"])
+            equal(list(found), [*(name for name in expected if name not in ADDED_CLIENT_FIELDS), "lib-name", "lib-ver"])
             for name in ("name", "flags", "db", "sub", "psub", "ssub", "multi", "cmd", "user", "redir", "resp"):
                 equal((name, found[name]), (name, expected[name]))
