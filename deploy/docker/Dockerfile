@@ -1,8 +1,18 @@
 # From the repository's root:
-#   make package && docker build -t flotilla -f deploy/docker/Dockerfile output
+#   docker build -t flotilla -f deploy/docker/Dockerfile .
+FROM swift:6.3-bookworm AS build
+WORKDIR /flotilla
+COPY scripts/bootstrap scripts/
+RUN scripts/bootstrap --package
+COPY . .
+# The cache keeps the compiled dependencies for the next build.
+RUN --mount=type=cache,target=/root/.cache,sharing=locked \
+    scripts/build flotilla && scripts/package --out /output deb
+
+# The .deb needs the Debian release that built it.
 FROM debian:12-slim
 # Kubernetes needs a numeric user.
-RUN --mount=type=bind,target=/output \
+RUN --mount=type=bind,from=build,source=/output,target=/output \
     groupadd --gid 10001 flotilla \
     && useradd --uid 10001 --gid flotilla --home-dir /var/lib/flotilla flotilla \
     && apt-get update \

@@ -1,7 +1,8 @@
-# A cluster for development. It has no TLS, so it publishes Redis and the dashboard only on loopback.
+# A cluster for development. It has no TLS, so it publishes gRPC, Redis and the dashboard only on loopback.
 #   docker compose up -d
 #   docker compose run --rm cli init    # once
 #   redis-cli set hello world
+#   flotilla kv get hello --redis-db 0
 name: flotilla
 
 x-host: &host
@@ -22,7 +23,8 @@ services:
     <<: *host
     command: start --advertise db1:5000
     volumes: ["db1:/var/lib/flotilla"]
-    ports: ["127.0.0.1:6379:6379", "127.0.0.1:8080:8080"]
+    # 50051 is the CLI's default endpoint.
+    ports: ["127.0.0.1:50051:5000", "127.0.0.1:6379:6379", "127.0.0.1:8080:8080"]
   db2:
     <<: *host
     command: start --advertise db2:5000
