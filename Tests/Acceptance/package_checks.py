@@ -124,6 +124,17 @@ def package_manifests_and_examples_configure_valid_nodes(engine):
             run(PROGRAM, *arguments, "--check-config", env=environment, cwd=path)
 
 
+@check(["rocksdb"])
+def package_kubernetes_init_job_can_be_repeated(engine):
+    job = yaml.safe_load((DEPLOY / "kubernetes/init.yaml").read_text())
+    arguments = job["spec"]["template"]["spec"]["containers"][0]["args"]
+    arguments = [word for word in arguments if not word.startswith(("--endpoints=", "--certs-dir="))]
+    with ManagedCluster(engine, hosts=1) as cluster:
+        cluster.start()
+        for _ in range(2):
+            run(PROGRAM, *arguments, "--endpoints", cluster.endpoints, "--replicas", "1", "--shards", "2")
+
+
 def host_metrics(engine):
     with ManagedCluster(engine, hosts=1) as cluster:
         cluster.init("--replicas", "1")

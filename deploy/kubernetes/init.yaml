@@ -1,4 +1,4 @@
-# Creates the cluster. Run it once; to restore a backup, add --from.
+# Creates the cluster, unless it exists. To restore a backup, add --from.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -15,6 +15,7 @@ spec:
           imagePullPolicy: IfNotPresent
           args:
             - init
+            - --if-needed
             - --endpoints=flotilla-0.flotilla:5000
             - --certs-dir=/etc/flotilla/certs
             - --timeout=600
