@@ -13,9 +13,7 @@
                     try RocksDBEngine(path: directory, readOnly: readOnly, verified: nil, tuning: tuning)
                 }, detect: { fileExists("\($0)/CURRENT") })
             (descriptor.writeBufferBytesMax, descriptor.readOnlyNeedsSpace) = (256 << 20, false)
-            descriptor.tuningSummary = {
-                ["\($0.backgroundJobs) background jobs", "\($0.openFiles) open files; \(RocksOptions.optimizations)"]
-            }
+            descriptor.tuningSummary = { ["\($0.backgroundJobs) background jobs", "\($0.openFiles) open files"] }
             return descriptor
         }
     }

@@ -1,4 +1,5 @@
 #if RocksDB
+    internal import FlotillaCMemtable
     internal import FlotillaCRocksDB
     internal import Glibc
     package import Synchronization
@@ -32,6 +33,7 @@
         private let mark: SyncMark
         private let progress: Mutex<Progress>
         private let manifest: Mutex<RocksManifest>
+        private let optionsFile: RocksDBOptionsFile
         let recovery: RocksOptions.Recovery
         package let space: Mutex<RocksSpace>
         private let compactor: RocksDBCompactor
@@ -87,7 +89,10 @@
             space = Mutex(RocksSpace(path: path, floorBytes: floorBytes))
             memtableLimit = Mutex(RocksDBMemtableLimit(tuning))
             compactor = RocksDBCompactor(path: path, floorBytes: floorBytes)
-            if !readOnly { compactor.start(opened.database, opened.families.map(\.family)) }
+            optionsFile = RocksDBOptionsFile(directory: path)
+            guard !readOnly else { return }
+            listFamilies(in: optionsFile)
+            compactor.start(opened.database, opened.families.map(\.family))
         }
 
         deinit {
@@ -146,12 +151,17 @@
         private func create(_ family: FamilyID, _ database: RocksDatabase) throws(EngineError) {
             try space.withLock { (space) throws(EngineError) in try space.check(0, isRare: true) }
             let raw = try rocksCall("\(path): creating \(family)") {
-                rocksdb_create_column_family(database.raw, database.options, Self.name(family), $0)
+                flotilla_create_family(database.raw, database.options, Self.name(family), $0)
             }
             guard let raw else { throw .io(place: path, errno: 0) }
-            let handle: RocksFamily = RocksFamily(raw: raw, database: database)
+            let handle = RocksFamily(raw: raw, database: database, isCreated: true)
             state.withLock { $0.families[family] = handle }
             compactor.add(handle)
+            optionsFile.append(family: Self.name(family))
+        }
+
+        private func listFamilies(in file: RocksDBOptionsFile) {
+            file.write(families: state.withLock { $0.families }.families.map(Self.name))
         }
 
         public func dropFamily(_ family: FamilyID) throws(EngineError) {
@@ -205,9 +215,10 @@
         private func drop(
             _ family: FamilyID, _ handle: RocksFamily, _ database: RocksDatabase
         ) throws(EngineError) {
-            try rocksCall("\(path): dropping \(family)") { rocksdb_drop_column_family(database.raw, handle.raw, $0) }
+            try rocksCall("\(path): dropping \(family)") { flotilla_drop_family(database.raw, handle.raw, $0) }
             state.withLock { $0.families[family] = nil }
             compactor.remove(handle)
+            listFamilies(in: optionsFile)
         }
 
         /// The files of a dropped family go with its last reader (`GradualRemoval`).
@@ -401,6 +412,7 @@
                 try rocksCall("\(path): checkpoint to \(directory)") {
                     rocksdb_checkpoint_create(checkpoint, directory, 0, $0)
                 }
+                listFamilies(in: RocksDBOptionsFile(directory: directory))
             }
             try markCopy(directory)
         }

@@ -64,12 +64,15 @@
         /// RocksDB's own number for it, as in its log.
         let number: UInt32
         private let database: RocksDatabase
+        /// Whether the handle is from `flotilla_create_family`, and not from opening the database.
+        private let isCreated: Bool
         private let rangeDeletions: Atomic<Bool>
         private let firstDamage: Mutex<EngineError?> = Mutex(nil)
         let tombstones: Mutex<RocksDBTombstones>
 
-        init(raw: OpaquePointer, database: RocksDatabase) {
+        init(raw: OpaquePointer, database: RocksDatabase, isCreated: Bool = false) {
             self.raw = raw
+            self.isCreated = isCreated
             number = rocksdb_column_family_handle_get_id(raw)
             self.database = database
             let properties: UnsafeMutablePointer<CChar>? = rocksdb_property_value_cf(
@@ -117,7 +120,7 @@
             return error
         }
 
-        deinit { rocksdb_column_family_handle_destroy(raw) }
+        deinit { if isCreated { flotilla_destroy_family(raw) } else { rocksdb_column_family_handle_destroy(raw) } }
     }
 
     /// Each choice has its reason, and the figure that it changed, in docs/internals/storage.md.
@@ -138,11 +141,6 @@
         /// The newest table format that RocksDB 7.8 reads. Later releases default to newer ones.
         private static let tableFormat: Int32 = 5
         private static let xxh3Checksum: CChar = 4
-
-        static var optimizations: String {
-            "the RocksDB 7.8 optimizations (tree memtable, no OPTIONS file) are "
-                + (flotilla_rocksdb_is_tuned() ? "on" : "off") + " with \(String(cString: flotilla_rocksdb_version()))"
-        }
 
         /// Shards have at least 16 MiB, so that the unpartitioned filters of older tables fit into them.
         static func makeCache(bytes: Int) -> OpaquePointer {

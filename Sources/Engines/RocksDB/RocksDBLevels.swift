@@ -1,6 +1,5 @@
 #if RocksDB
     internal import FlotillaCMemtable
-    internal import FlotillaCRocksDB
 
     /// Lists and compacts the table files of one family.
     struct RocksDBLevels {
@@ -91,14 +90,7 @@
 
         /// Without background compactions, RocksDB does not throttle writes for this family either.
         func setBackgroundCompactions(enabled: Bool) {
-            "disable_auto_compactions".withCString { name in
-                "\(!enabled)".withCString { value in
-                    // The option takes effect even if RocksDB cannot write its OPTIONS file.
-                    _ = try? rocksCall("options") {
-                        rocksdb_set_options_cf(database.raw, family.raw, 1, [name], [value], $0)
-                    }
-                }
-            }
+            flotilla_set_background_compactions(database.raw, family.raw, enabled)
         }
     }
 

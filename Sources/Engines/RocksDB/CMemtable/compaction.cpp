@@ -1,4 +1,4 @@
-// Assumes that the C interface's options begin with `rocksdb::Options`, and its handles with a pointer to the C++ object.
+// Assumes that the C interface's options begin with `rocksdb::Options`.
 #include "file_system.h"
 
 #if __has_include(<rocksdb/db.h>)
@@ -11,15 +11,12 @@
 #include <map>
 #include <mutex>
 
-#include "refused_table.h"
+#include "handles.h"
+#include "refused_files.h"
+
+using flotilla::unwrap;
 
 namespace {
-
-rocksdb::DB *unwrap(rocksdb_t *database) { return *reinterpret_cast<rocksdb::DB **>(database); }
-
-rocksdb::ColumnFamilyHandle *unwrap(rocksdb_column_family_handle_t *family) {
-    return *reinterpret_cast<rocksdb::ColumnFamilyHandle **>(family);
-}
 
 void report(const rocksdb::Status &status, char **error) {
     if (!status.ok() && !status.IsColumnFamilyDropped()) *error = strdup(status.ToString().c_str());

@@ -1,4 +1,4 @@
-// Wraps RocksDB's file system. Every version prevents and detects holes in the WAL; only 7.8 omits the OPTIONS file.
+// Wraps RocksDB's file system, to prevent and detect holes in the WAL and to refuse files.
 #include "file_system.h"
 
 #if __has_include(<rocksdb/version.h>)
@@ -16,9 +16,10 @@
 #include <utility>
 
 #include "log_file.h"
-#include "refused_table.h"
+#include "refused_files.h"
 
-#define IS_TUNED_VERSION (ROCKSDB_MAJOR == 7 && ROCKSDB_MINOR == 8)
+// From 10.2 on, opening a database fails unless RocksDB can write its OPTIONS file.
+#define OPENS_WITHOUT_OPTIONS_FILE (ROCKSDB_MAJOR * 100 + ROCKSDB_MINOR < 1002)
 
 namespace {
 
@@ -30,14 +31,12 @@ class QuietFileSystem final : public rocksdb::FileSystemWrapper {
 
     const char *Name() const override { return "FlotillaFiles"; }
 
-    // With each family that is made or dropped, the options of all are written, synced and parsed again, and nobody writes meanwhile.
-    // They are given at every opening, and RocksDB goes on without the file.
     rocksdb::IOStatus NewWritableFile(
         const std::string &path, const rocksdb::FileOptions &options, std::unique_ptr<rocksdb::FSWritableFile> *file,
         rocksdb::IODebugContext *context) override {
         if (std::exchange(flotilla::refusesNextTable, false)) return rocksdb::IOStatus::NoSpace(flotilla::tableRefusal);
-        if (IS_TUNED_VERSION && path.compare(path.rfind('/') + 1, 8, "OPTIONS-") == 0) {
-            return rocksdb::IOStatus::NotSupported("Flotilla keeps no file of options");
+        if ((OPENS_WITHOUT_OPTIONS_FILE || flotilla::refusesOptions) && path.compare(path.rfind('/') + 1, 8, "OPTIONS-") == 0) {
+            return rocksdb::IOStatus::NotSupported(flotilla::optionsRefusal);
         }
         auto status = isLog(path) ? syncNewestLog(path.substr(0, path.rfind('/') + 1)) : rocksdb::IOStatus::OK();
         if (status.ok()) status = FileSystemWrapper::NewWritableFile(path, options, file, context);
@@ -96,11 +95,9 @@ void flotilla_use_file_system(rocksdb_options_t *wrapped, flotilla_file_remover 
     // Assumed: the C interface's options begin with those of C++.
     auto &options = *reinterpret_cast<rocksdb::Options *>(wrapped);
     options.env = environment;
-#if IS_TUNED_VERSION
+#if OPENS_WITHOUT_OPTIONS_FILE
     options.fail_if_options_file_error = false;
 #endif
 }
-
-bool flotilla_rocksdb_is_tuned(void) { return IS_TUNED_VERSION; }
 
 #endif

@@ -19,9 +19,6 @@ typedef bool (*flotilla_file_remover)(const char *path);
 /// Makes RocksDB prevent and report WAL holes, and delete files through `remove`, which must be the same in every call.
 void flotilla_use_file_system(struct rocksdb_options_t *options, flotilla_file_remover remove);
 
-/// Whether this RocksDB version gets the tree memtable and writes no OPTIONS file.
-bool flotilla_rocksdb_is_tuned(void);
-
 /// Whether a compaction of `family` may create a table. All running compactions may still write `bytes` together.
 typedef bool (*flotilla_compaction_admission)(void *context, uint32_t family, uint64_t bytes);
 

@@ -8,4 +8,9 @@ inline thread_local bool refusesNextTable = false;
 
 inline constexpr char tableRefusal[] = "the remaining space is reserved";
 
+// Makes the file system refuse the OPTIONS files that this thread creates.
+inline thread_local bool refusesOptions = false;
+
+inline constexpr char optionsRefusal[] = "Flotilla writes its own OPTIONS file";
+
 }  // namespace flotilla
