@@ -84,5 +84,17 @@
                 #expect(ldb.terminationStatus == 0 && keys == "new\nold\n")
             }
         }
+
+        /// From 8.4 on, RocksDB's default is to fill the last level first.
+        @Test func levelsFillFromTheTop() throws {
+            try withTemporaryDirectory { directory in
+                let engine = try RocksDBEngine(path: directory)
+                try engine.createFamily(FamilyID(1))
+                try put("key", into: 1, of: engine)
+                try engine.compact()
+                #expect(try engine.files().levels?.map(\.name) == ["memtable", "L1"])
+                try engine.close()
+            }
+        }
     }
 #endif

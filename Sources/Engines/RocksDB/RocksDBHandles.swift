@@ -173,6 +173,8 @@
             rocksdb_options_set_level0_file_num_compaction_trigger(options, Int32(overrides[.level0Files] ?? 8))
             rocksdb_options_set_max_bytes_for_level_base(
                 options, UInt64(overrides[.levelBytes] ?? max(256 << 20, 2 * buffers)))
+            // The default is true from 8.4 on. The size above and `RocksDBStepwiseCompaction` assume that level 1 follows level 0.
+            rocksdb_options_set_level_compaction_dynamic_level_bytes(options, 0)
             // RocksDB still throttles writes from 20 tables on. A stopped write would wait for a compaction that may be
             // refused, and would block the option change that ends the stop.
             rocksdb_options_set_level0_stop_writes_trigger(options, 1 << 20)
