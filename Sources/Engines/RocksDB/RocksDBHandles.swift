@@ -218,7 +218,7 @@
             apply(tuning, to: options)
             // Compacts a table with a long run of tombstones, even if they are a small part of its family.
             rocksdb_options_add_compact_on_deletion_collector_factory(options, 32_768, 30_000)
-            _ = flotilla_use_tree_memtable(options)
+            flotilla_use_tree_memtable(options)
             flotilla_use_file_system(options) { $0.map { GradualRemoval.remove(String(cString: $0)) } ?? false }
             rocksdb_options_set_keep_log_file_num(options, 2)
             rocksdb_options_set_info_log_level(options, 2)

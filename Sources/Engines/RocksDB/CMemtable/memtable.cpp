@@ -1,14 +1,14 @@
 // A `RowTree` as RocksDB's memtable.
 //
-// The interface is public, but three types that it names are not. What is assumed of them is marked, and holds in the version
-// below; with any other RocksDB keeps its skip list.
+// The interface is public, but three types that it names are not. What is assumed of them is marked, and holds in the versions
+// below. Later versions keep their skip list until the assumptions have been checked.
 #include "memtable.h"
 
 #if __has_include(<rocksdb/version.h>)
 #include <rocksdb/version.h>
 #endif
 
-#if ROCKSDB_MAJOR == 7 && ROCKSDB_MINOR == 8
+#if defined(ROCKSDB_MAJOR) && ROCKSDB_MAJOR * 100 + ROCKSDB_MINOR <= 1108
 
 #include <rocksdb/memtablerep.h>
 #include <rocksdb/options.h>
@@ -149,16 +149,17 @@ class TreeFactory final : public rocksdb::MemTableRepFactory {
 }  // namespace
 }  // namespace flotilla
 
-bool flotilla_use_tree_memtable(rocksdb_options_t *wrapped) {
+void flotilla_use_tree_memtable(rocksdb_options_t *wrapped) {
     // Assumed: the C interface's options begin with those of C++.
     auto &options = *reinterpret_cast<rocksdb::Options *>(wrapped);
     options.memtable_factory = std::make_shared<flotilla::TreeFactory>();
     options.allow_concurrent_memtable_write = false;
-    return true;
 }
 
-#else
+#elif defined(ROCKSDB_MAJOR)
 
-bool flotilla_use_tree_memtable(rocksdb_options_t *) { return false; }
+#warning "Flotilla's memtable is not checked against this RocksDB, so writes use the slower skip list"
+
+void flotilla_use_tree_memtable(rocksdb_options_t *) {}
 
 #endif

@@ -1,7 +1,6 @@
 #ifndef FLOTILLA_MEMTABLE_H
 #define FLOTILLA_MEMTABLE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #ifdef __cplusplus
@@ -11,9 +10,8 @@ extern "C" {
 struct rocksdb_flushoptions_t;
 struct rocksdb_options_t;
 
-/// Has RocksDB keep what is written in a B+ tree instead of its skip list (decision 0044). The options must order keys by their
-/// bytes. False, and nothing is changed: this isn't the version of RocksDB that it was tested with.
-bool flotilla_use_tree_memtable(struct rocksdb_options_t *options);
+/// Replaces RocksDB's skip list with a B+ tree, up to RocksDB 11.8. The options must order keys by their bytes.
+void flotilla_use_tree_memtable(struct rocksdb_options_t *options);
 
 /// Makes a flush request return at once. With the C API's `wait = 0` it can still wait for a compaction.
 void flotilla_flush_without_waiting(struct rocksdb_flushoptions_t *options);
