@@ -1,6 +1,6 @@
 """The gRPC guide and reference; health, reflection and HTTP/2 behavior.
 
-The standard services are called with messages generated from the gRPC project's own definitions.
+The standard services are called with the messages of the gRPC project's own Python packages.
 """
 
 import re
@@ -24,10 +24,8 @@ from rpc import kv_pb2
 SERVING, NOT_SERVING, SERVICE_UNKNOWN = 1, 2, 3
 
 
-def messages(proto):
-    with tempfile.TemporaryDirectory() as path:
-        subprocess.run(["protoc", "-I/usr/share/grpc-proto", f"--python_out={path}", f"grpc/{proto}.proto"], check=True)
-        return runpy.run_path(f"{path}/grpc/{proto}_pb2.py")
+def messages(module):
+    return runpy.run_path(f"{ROOT}/.build-grpcio_reflection/grpc_{module}_pb2.py")
 
 
 @check(["rocksdb"])
@@ -39,7 +37,8 @@ def grpc_standard_descriptors_are_current(engine):
 
 
 def check_reflection(channel, version):
-    types = messages(f"reflection/{version}/reflection")
+    # Both versions have the same messages.
+    types = messages("reflection/v1alpha/reflection")
     call = channel.stream_stream(
         f"/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo",
         lambda fields: types["ServerReflectionRequest"](**fields).SerializeToString(),
