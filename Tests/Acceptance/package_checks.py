@@ -12,6 +12,7 @@ import yaml
 from checks import check
 from harness import PROGRAM, ROOT, Cluster, Unsupported, free_base, free_ports, own_mounts, require, wait_for
 from managed_cluster import ManagedCluster
+from workstation import own_network
 
 DEPLOY = Path(ROOT, "deploy")
 PROMTOOL = shutil.which("promtool") or shutil.which("promtool", path=f"{ROOT}/.build-tools/bin")
@@ -105,6 +106,10 @@ def package_bootstrap_checks_versions_before_it_installs(engine):
 
 @check(["rocksdb"])
 def package_manifests_and_examples_configure_valid_nodes(engine):
+    # --check-config binds the ports, calls the hosts in `join`, and needs a writable data directory.
+    own_mounts()
+    own_network()
+    run("mount", "-t", "tmpfs", "tmpfs", "/var/lib")
     with tempfile.TemporaryDirectory() as path:
         run(PROGRAM, "cert", "create-ca", cwd=path)
         run(PROGRAM, "cert", "create-node", "db1", "flotilla-0.flotilla", cwd=path)
