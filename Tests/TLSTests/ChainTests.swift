@@ -21,7 +21,7 @@ import Testing
         try #require(process.terminationStatus == 0, "\(script)")
     }
 
-    /// Appends to NAME.crt, and keeps an existing key.
+    /// Appends to NAME.crt, and keeps an existing key. With 0 days, the certificate has expired on return.
     private func issue(_ name: String, _ extensions: String, by issuer: String? = nil, days: Int = 9) throws {
         let signer = issuer.map { "-CA \($0).crt -CAkey \($0).key -force_pubkey" } ?? "-key"
         try shell(
@@ -31,6 +31,7 @@ import Testing
             echo '\(extensions)' >extensions
             openssl x509 -new -subj /CN=\(name) -days \(days) -extfile extensions \
                 \(signer) \(name).\(issuer == nil ? "key" : "pub") >>\(name).crt
+            [ \(days) != 0 ] || sleep 1
             """)
     }
 
@@ -62,7 +63,7 @@ import Testing
     }
 
     @Test(arguments: verifiers) func aRenewedRootMayFollowItsExpiredCopy(verifier: CertificateVerifier) throws {
-        for days in [-1, 9] { try issue("root", Self.ca, days: days) }
+        for days in [0, 9] { try issue("root", Self.ca, days: days) }
         try issueNode(by: "root")
         #expect(try connects(trusting: "root", verifier))
         #expect(try store("root", verifier).status.caExpiry > CertificateSummary.now)
@@ -78,7 +79,7 @@ import Testing
     @Test(
         arguments: verifiers,
         [
-            (ca, -1), (constrained, 9), (ca + "\nextendedKeyUsage=emailProtection", 9),
+            (ca, 0), (constrained, 9), (ca + "\nextendedKeyUsage=emailProtection", 9),
             (ca + "\nkeyUsage=digitalSignature", 9), ("basicConstraints=CA:false", 9),
         ])
     func anIntermediateAnchorKeepsItsRestrictions(verifier: CertificateVerifier, anchor: (String, Int)) throws {
