@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 import socket
 import subprocess
 import tempfile
@@ -140,10 +141,14 @@ def config_check_and_can_stop_refuse_exactly_what_a_start_refuses(engine):
             ({"listen": f"0.0.0.0:{host.port}", "advertise": "127.0.0.1"}, "others could"),
             ({"resp-port": other.host.resp_port}, "the port is in use"),
             ({"resp-password-file": f"{cluster.path}/missing"}, "can't read the password"),
+            ({"log-level": "warn"}, "no log level"),
+            ({"log-format": "jsonl"}, "jsonl"),
             ({"join": other.host.address}, "belongs to another cluster"),
         ]
         configure({})
         cluster.up()
+        # The host's own ports must be found in a table of many pages.
+        listeners = [socket.create_server(("127.0.0.1", 0)) for _ in range(500)]
         for changes, cause in mistakes:
             configure(changes)
             code, error = host.refusal("--check-config")
@@ -154,6 +159,8 @@ def config_check_and_can_stop_refuse_exactly_what_a_start_refuses(engine):
         require(host.refusal("--check-config")[0] == 0, "a valid file is refused beside its running host")
         wait_for("permission to stop", lambda: cluster.run("health", "--can-stop", host.address))
         require(Path(host.directory, "HOST").read_bytes() == before, "a check has changed the directory")
+        for listener in listeners:
+            listener.close()
 
         # With a running controller, a wrong `join` is only a warning.
         for node in cluster.hosts:
@@ -162,6 +169,21 @@ def config_check_and_can_stop_refuse_exactly_what_a_start_refuses(engine):
             configure(changes)
             started, checked = host.refusal(), host.refusal("--check-config")
             require(started[0] == checked[0] != 0 and cause in started[1], f"{changes}: {started}, but {checked}")
+
+
+@check(["lmdb"])
+def config_check_of_can_stop_runs_the_installed_program(engine):
+    with ManagedCluster(engine, shards=1) as cluster:
+        program = Path(shutil.copy(PROGRAM, cluster.path))
+        cluster.server = str(program)
+        cluster.up()
+        can_stop = ["health", "--can-stop", cluster.host.address]
+        wait_for("permission to stop", lambda: cluster.run(*can_stop))
+        upgrade = Path(cluster.path, "upgrade")
+        upgrade.write_text("#!/bin/sh\necho the next release refuses >&2\nexit 64\n")
+        upgrade.chmod(0o755)
+        upgrade.replace(program)
+        wait_for("a refusal", lambda: b"next release" in cluster.cli(*can_stop)[1], 20)
 
 
 @check(["lmdb"])

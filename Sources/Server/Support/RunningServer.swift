@@ -34,13 +34,23 @@ enum RunningServer {
     }
 
     private static func sockets(listeningOn port: Int) -> [String] {
-        let tables = ["tcp", "tcp6"].compactMap { FileManager.default.contents(atPath: "/proc/self/net/\($0)") }
-        return tables.flatMap { String(decoding: $0, as: UTF8.self).split(separator: "\n") }.compactMap { line in
+        ["tcp", "tcp6"].flatMap { lines(of: "/proc/self/net/\($0)") }.compactMap { line in
             let columns = line.split(separator: " ")
             guard columns.count > 9, columns[3] == listening, Int(columns[1].suffix(4), radix: 16) == port else {
                 return nil
             }
             return "socket:[\(columns[9])]"
         }
+    }
+
+    /// Files in /proc report no size, and each read returns at most a page.
+    private static func lines(of path: String) -> [String] {
+        guard let file = fopen(path, "re") else { return [] }
+        defer { fclose(file) }
+        var (lines, buffer) = ([String](), [CChar](repeating: 0, count: 512))
+        while fgets(&buffer, 512, file) != nil {
+            lines.append(String(decoding: buffer.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self))
+        }
+        return lines
     }
 }
