@@ -68,6 +68,9 @@ def tunnel_serves_every_online_command_through_one_forwarded_port(engine):
             cluster.run("kv", "put", "ann/k", "v", env=ann)
             cluster.refuses("permission denied", "kv", "get", "k", env=ann)
             cluster.refuses("permission denied", "snapshot", "save", "--node", leader, "--out", f"{path}/ann", env=ann)
+            wrong = ann | {"FLOTILLA_PASSWORD": "a wrong password"}
+            cluster.refuses("wrong user name or password", "group", "status", "--node", leader, env=wrong)
+            require(cluster.cli("status", "--tls-server-name", "db1:5000")[0] == 64, "a server name may have a port")
 
 
 @check(["lmdb"])
@@ -105,6 +108,9 @@ def tunnel_is_preferred_to_another_cluster_at_the_same_addresses(engine):
                 cluster.run("kv", "put", "owner", cluster.path)
             for cluster in (local, remote):
                 require(cluster.run("kv", "get", "owner").decode().strip() == cluster.path, "the wrong cluster")
+            remote.run("snapshot", "save", "--node", remote.host.replica(100).address, "--out", f"{remote.path}/saved")
+            saved = remote.run("snapshot", "get", f"{remote.path}/saved", "owner")
+            require(saved.decode().strip() == remote.path, "--node has reached the wrong cluster")
 
 
 @check(MIXED)

@@ -5,7 +5,7 @@ import Wire
 @Suite struct RouteTableTests {
     private let hosts = (1...5).map { Address(host: "db\($0)", port: 5_000) }
     private let replica = Address(host: "db1", port: 5_004)
-    private let own = ServerGreeting(clusterID: Array(repeating: 1, count: 16), servesTunnels: true)
+    private let own = ServerGreeting(clusterID: Array(repeating: 1, count: 16), hostPort: 5_000)
     private let other = ServerGreeting(clusterID: Array(repeating: 2, count: 16))
 
     @Test func triesThePreferredHostFirstAndThenTheOneThatRespondedLast() {
@@ -35,9 +35,21 @@ import Wire
         var table = RouteTable(endpoints: hosts)
         #expect(!table.isForeign(other, at: replica))
         table.received(own, from: hosts[0])
+        #expect(!table.isForeign(other, at: replica), "an unused endpoint may be only a default")
+        table.connected(to: hosts[0], by: .direct)
         #expect(table.isForeign(other, at: replica))
         #expect(!table.isForeign(own, at: replica) && !table.isForeign(ServerGreeting(), at: replica))
         #expect(!table.isForeign(other, at: hosts[1]))
+    }
+
+    @Test func behindAForwardedPortOnlyTheOwnClusterIsReachedDirectly() {
+        let forwarded = Address(host: "localhost", port: 15_000)
+        var table = RouteTable(endpoints: [forwarded])
+        #expect(table.endpointToIdentify(before: replica) == forwarded)
+        #expect(table.endpointToIdentify(before: forwarded) == nil)
+        table.received(own, from: forwarded)
+        #expect(table.endpointToIdentify(before: replica) == nil)
+        #expect([own, other, ServerGreeting()].map { table.isForeign($0, at: replica) } == [false, true, true])
     }
 
     @Test func aReachableEndpointDoesNotChangeThePreferredRoute() {

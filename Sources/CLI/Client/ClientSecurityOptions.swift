@@ -41,7 +41,9 @@ package struct ClientSecurityOptions: ParsableArguments {
         if tlsServerName != nil, !loaded.usesTLS {
             throw ValidationError("--tls-server-name needs TLS; give --certs-dir or --tls-ca.")
         }
-        if let serverName, Address(Address(host: serverName, port: 1).description) == nil {
+        if let serverName,
+            serverName.count(where: { $0 == ":" }) == 1 || Address("\(Address(host: serverName, port: 1))") == nil
+        {
             throw ValidationError(
                 "--tls-server-name takes a host name or IP address without a port, not \"\(serverName)\".")
         }

@@ -22,6 +22,8 @@ struct Dialer: Sendable {
         let description: String = "it responds neither directly nor through a host"
     }
 
+    private static let identifyTimeout: TimeAmount = .seconds(1)
+
     let target: Address
     let security: OutgoingSecurity
     /// `nil` in a server, which connects only directly.
@@ -32,6 +34,20 @@ struct Dialer: Sendable {
     /// Connects by the first route that works.
     func dial(greeted: @escaping Greeted) -> Attempt {
         guard let routes else { return connect(by: .direct, greeted: greeted) }
+        guard let endpoint = routes.table.withLock({ $0.endpointToIdentify(before: target) }) else {
+            return race(routes, greeted: greeted)
+        }
+        let identified = loop.makePromise(of: Void.self)
+        let timeout = loop.scheduleTask(in: Self.identifyTimeout) { identified.succeed() }
+        let greeting = Dialer(target: endpoint, security: security, routes: routes, loop: loop)
+        greeting.connect(by: .direct) { $0.leave() }.flatMap { $0.closed }.whenComplete { _ in
+            timeout.cancel()
+            identified.succeed()
+        }
+        return identified.futureResult.flatMap { race(routes, greeted: greeted) }
+    }
+
+    private func race(_ routes: ClientRoutes, greeted: @escaping Greeted) -> Attempt {
         let preferred = routes.table.withLock { $0.preferred }
         return RouteRace.run(self, routes, preferring: preferred) { route, connection, channel in
             if !routes.table.withLock({ $0.forwarders(to: target, preferring: route).isEmpty }) {
@@ -92,7 +108,7 @@ struct Dialer: Sendable {
                 .withConnectedSocket(far).whenFailure { _ in stream.heardAll(RPCError(code: .cancelled, message: "")) }
             let serverName = routes?.serverName(of: target) ?? target.host
             let socket = bootstrap(verifying: serverName, greeted: greeted).withConnectedSocket(near)
-            inner.completeWith(socket.map { StreamConnection.Dialed($0) })
+            inner.completeWith(socket.map { StreamConnection.Dialed($0) { stream.denial } })
         }
         // A failed handshake with the host says nothing about the target's certificate.
         connecting.flatMap { $0.closed }.whenComplete { _ in inner.fail(NoRoute()) }

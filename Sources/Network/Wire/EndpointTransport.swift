@@ -117,7 +117,7 @@ public final class EndpointTransport: ClientTransport, @unchecked Sendable {
         connecting.flatMap { $0.closed }.whenComplete { [weak self] result in
             guard let self, case .connecting(attempt) = phase else { return }
             if case .success(let failure?) = result {
-                return enter(.failed(RPCError(handshake: failure), until: loop.now + Self.rest))
+                return enter(.failed(failure, until: loop.now + Self.rest))
             }
             let reason = if case .failure(let error) = result { "\(error)" } else { "it doesn't answer in HTTP/2" }
             let error = RPCError(code: .unavailable, message: "can't connect to \(endpoint): \(reason)")

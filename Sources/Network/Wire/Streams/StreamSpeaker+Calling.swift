@@ -16,7 +16,7 @@ package enum CallPath {
 
 extension StreamSpeaker {
     /// Makes a call over a connection of its own. Returns when that has ended or can't be had, or the task is cancelled.
-    /// A failed TLS handshake is passed to `heardAll`.
+    /// A failed TLS handshake or a denied tunnel is passed to `heardAll`.
     package func call(_ path: String, at endpoint: Address, security: OutgoingSecurity, routes: ClientRoutes? = nil)
         async
     {
@@ -27,7 +27,7 @@ extension StreamSpeaker {
         }
         let (life, end) = AsyncStream<Never>.makeStream()
         connecting.flatMap { $0.closed }.whenComplete { result in
-            if case .success(let failure?) = result { self.heardAll(RPCError(handshake: failure)) }
+            if case .success(let failure?) = result { self.heardAll(failure) }
             end.finish()
         }
         for await _ in life {}
@@ -38,15 +38,17 @@ extension StreamSpeaker {
 extension StreamConnection {
     struct Dialed: Sendable {
         let channel: any Channel
-        /// Completes when the channel has closed, with the handshake failure if that was the cause.
-        let closed: EventLoopFuture<TLSError?>
+        /// Completes when the channel has closed, with the handshake failure or the denial if that was the cause.
+        let closed: EventLoopFuture<RPCError?>
 
         /// On the event loop, right after the channel has connected.
-        init(_ channel: any Channel) {
+        init(_ channel: any Channel, denial: @escaping @Sendable () -> RPCError? = { nil }) {
             let connection: StreamConnection? = try? channel.pipeline.syncOperations.handler(
                 type: StreamConnection.self)
             self.channel = channel
-            closed = channel.closeFuture.map { connection?.handshakeFailure }
+            closed = channel.closeFuture.map {
+                connection?.handshakeFailure.map { RPCError(handshake: $0) } ?? denial()
+            }
         }
     }
 }

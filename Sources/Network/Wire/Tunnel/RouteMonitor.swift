@@ -11,6 +11,8 @@ final class RouteMonitor: ChannelDuplexHandler, @unchecked Sendable {
     private static let interval: TimeAmount = .milliseconds(250)
     /// A watch writes nothing after its request, so its connection needs regular PINGs.
     private static let watchInterval: TimeAmount = .seconds(1)
+    /// After the current route has won a race, the link is probably congested, and further races would add to that.
+    private static let raceDelay: TimeAmount = .seconds(3)
 
     let route: Route
     private let dialer: Dialer
@@ -21,6 +23,7 @@ final class RouteMonitor: ChannelDuplexHandler, @unchecked Sendable {
     private var silentSince: NIODeadline?
     private var hasPinged: Bool = false
     private var isRacing: Bool = false
+    private var nextRace: NIODeadline = .distantPast
     private var timer: Scheduled<Void>?
     private var watchPings: RepeatedTask?
 
@@ -84,10 +87,11 @@ final class RouteMonitor: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     private func race() {
-        guard !exchange(&isRacing, with: true) else { return }
+        guard dialer.loop.now >= nextRace, !exchange(&isRacing, with: true) else { return }
         let since = silentSince
         let race = RouteRace.run(dialer, routes, preferring: route) { [self] winner, probe, _ in
             probe.leave()
+            if winner == route { nextRace = dialer.loop.now + Self.raceDelay }
             guard winner != route, silentSince == since, let context else { return }
             self.context = nil
             // Closes below the TLS handler, which would wait for the peer's close_notify.

@@ -92,8 +92,9 @@ final class RouteRace: @unchecked Sendable {
         attempts[number] = attempt
         attempt.flatMap { $0.closed }.whenComplete { [self] outcome in
             guard !isDecided, attempts.removeValue(forKey: number) != nil else { return }
-            if (try? outcome.get()) != nil || (route == .direct && failure == nil) { failure = attempt }
-            ended(route)
+            let cause = try? outcome.get()
+            if cause != nil || (route == .direct && failure == nil) { failure = attempt }
+            if cause?.isDenial == true { fail() } else { ended(route) }
         }
     }
 

@@ -12,6 +12,11 @@ package struct RouteTable: Sendable {
         let address: Address
         /// `nil` until the endpoint has responded.
         var greeting: ServerGreeting?
+        /// The client has called it, and not only used it for tunnels.
+        var isUsed: Bool = false
+
+        /// The host listens on another port than the one that leads to it.
+        var isForwarded: Bool { greeting?.hostPort.map { $0 != address.port } ?? false }
     }
 
     /// Bounds the connections of one attempt. Endpoints that do not respond make way for the others.
@@ -39,12 +44,23 @@ package struct RouteTable: Sendable {
         return Array(ordered.prefix(Self.tunnelsMax))
     }
 
-    /// Whether a server at a learned address belongs to another cluster than the endpoints. Behind a forwarded port,
-    /// addresses such as 127.0.0.1:50055 may lead to a cluster on the client's own machine.
+    /// Whether a direct connection may have reached another cluster than that of the endpoints. Behind a forwarded
+    /// port, an address such as 127.0.0.1:50055 can lead to a cluster on the client's own machine.
+    ///
+    /// A server without an ID is accepted unless a port is forwarded, because a rolling upgrade has such replicas.
     package func isForeign(_ greeting: ServerGreeting, at address: Address) -> Bool {
-        let clusters = endpoints.compactMap(\.greeting).filter { $0.servesTunnels && $0.cluster != 0 }.map(\.cluster)
-        return greeting.cluster != 0 && !clusters.isEmpty && !clusters.contains(greeting.cluster)
-            && !isEndpoint(address)
+        let hosts = endpoints.filter {
+            ($0.isUsed || $0.isForwarded) && $0.greeting?.servesTunnels == true && $0.greeting?.cluster != 0
+        }
+        guard !hosts.isEmpty, !isEndpoint(address) else { return false }
+        guard greeting.cluster != 0 else { return hosts.allSatisfy(\.isForwarded) }
+        return !hosts.contains { $0.greeting?.cluster == greeting.cluster }
+    }
+
+    /// An endpoint that may be a forwarded port, if `isForeign` could not judge `target` without its greeting.
+    package func endpointToIdentify(before target: Address) -> Address? {
+        guard !isEndpoint(target), endpoints.allSatisfy({ $0.greeting == nil }) else { return nil }
+        return endpoints.first { $0.address.isLoopback }?.address
     }
 
     package func hasJustFailed(_ target: Address, now: Duration) -> Bool { now < retryTimes[target] ?? .zero }
@@ -56,14 +72,17 @@ package struct RouteTable: Sendable {
 
     /// A server has completed a direct connection's handshake.
     package mutating func received(_ greeting: ServerGreeting, from address: Address) {
-        guard isEndpoint(address) else { return }
-        endpoints.removeAll { $0.address == address }
-        endpoints.insert(Endpoint(address: address, greeting: greeting), at: 0)
+        guard let index = endpoints.firstIndex(where: { $0.address == address }) else { return }
+        endpoints[index].greeting = greeting
+        endpoints.insert(endpoints.remove(at: index), at: 0)
     }
 
     package mutating func connected(to target: Address, by route: Route) {
+        guard route == .direct, let index = endpoints.firstIndex(where: { $0.address == target }) else {
+            return preferred = route
+        }
         // A reachable endpoint says nothing about the replicas' ports.
-        if route != .direct || !isEndpoint(target) { preferred = route }
+        endpoints[index].isUsed = true
     }
 
     package mutating func tunnelsFailed(to target: Address, now: Duration) {

@@ -8,22 +8,25 @@ package struct ServerGreeting: Sendable, Equatable {
 
     /// Derived from the cluster ID. It is 0 if the server has none yet, or runs a release before 0.5.0.
     package private(set) var cluster: UInt32
-    package private(set) var servesTunnels: Bool
+    /// The port on which a host listens; `nil` if the server has no tunnels.
+    package private(set) var hostPort: Int?
 
-    package init(clusterID: [UInt8] = [], servesTunnels: Bool = false) {
+    package var servesTunnels: Bool { hostPort != nil }
+
+    package init(clusterID: [UInt8] = [], hostPort: Int? = nil) {
         cluster = UInt32(ShardMap.mark(ofCluster: clusterID) >> 33)
-        self.servesTunnels = servesTunnels
+        self.hostPort = hostPort
     }
 
     init(_ settings: HTTP2Settings) {
         cluster = UInt32(truncatingIfNeeded: settings.last { $0.parameter == Self.clusterSetting }?.value ?? 0)
-        servesTunnels = settings.last { $0.parameter == Self.tunnelSetting }?.value == 1
+        hostPort = settings.last { $0.parameter == Self.tunnelSetting }?.value
     }
 
     var settings: HTTP2Settings {
         [
             HTTP2Setting(parameter: Self.clusterSetting, value: Int(cluster)),
-            HTTP2Setting(parameter: Self.tunnelSetting, value: servesTunnels ? 1 : 0),
+            HTTP2Setting(parameter: Self.tunnelSetting, value: hostPort ?? 0),
         ].filter { $0.value != 0 }
     }
 }

@@ -41,6 +41,9 @@ package final class TunnelStream: StreamSpeaker, ChannelDuplexHandler, @unchecke
 
     init(to address: Address) { (host, unsentAddress, hasDestination) = (nil, address, true) }
 
+    /// In a client: the host has refused the caller's identity, as the destination would.
+    var denial: RPCError? { if case .failed(let error)? = outcome, error.isDenial { error } else { nil } }
+
     // MARK: - The call
 
     package func begin(_ bell: StreamBell) { self.bell = bell }

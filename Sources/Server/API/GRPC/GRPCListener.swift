@@ -49,7 +49,7 @@ public final class GRPCListener: Sendable {
         for ledger in [memory.clients, memory.peers, memory.watchers] { ledger.showsOut { gate.showOut($0) } }
         let desk = CallDesk(
             services, access: access, gate: gate, memory: memory, work: work, readiness: SharedReadiness(isReady))
-        let servesTunnels = services.contains { $0 is TunnelService }
+        let hostPort = services.contains { $0 is TunnelService } ? endpoint.port : nil
         let listening: NIOAsyncChannel<Void, Never>
         do {
             listening = try await gate.listen(
@@ -69,7 +69,7 @@ public final class GRPCListener: Sendable {
                     // An error would end the listener.
                     do {
                         try tls?.secure(channel, for: .grpc)
-                        let greeting = ServerGreeting(clusterID: clusterID(), servesTunnels: servesTunnels)
+                        let greeting = ServerGreeting(clusterID: clusterID(), hostPort: hostPort)
                         try StreamConnection.add(to: channel, side, Self.limits, greeting: greeting)
                     } catch {
                         channel.close(promise: nil)
