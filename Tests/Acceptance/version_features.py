@@ -80,7 +80,7 @@ def require_version_3_features(cluster):
     code, _, error = cluster.cli("kv", "delete", "k" * 481)
     require(("480 bytes" in error) == (status["activeVersion"] == 3), f"a long key: exit {code}, {error}")
     inactive = status["inactiveProtections"]
-    expected = {3: VERSION_4_PROTECTIONS + VERSION_5_PROTECTIONS, 4: VERSION_5_PROTECTIONS, 5: []}
+    expected = {3: VERSION_4_PROTECTIONS + VERSION_5_PROTECTIONS, 4: VERSION_5_PROTECTIONS, 5: [], 6: []}
     require(inactive == expected[status["activeVersion"]], f"inactive: {inactive}")
 
 

@@ -31,7 +31,7 @@ import Testing
         #expect(report.elections > 0 && report.answered > 0 && report.executed > 0)
     }
 
-    /// A seed's remainder modulo 6 selects the initial version. The arguments are those of versions 2, 3 and 4.
+    /// A seed's remainder modulo 6 selects the initial version. The arguments have versions 2 and 5, 5 and 3, and 4.
     @Test(.sweep, arguments: [[0, 4], [1, 3], [2, 5]] as [[UInt64]])
     func upgradesRollBackAndFinalizeUnderFaults(remainders: [UInt64]) {
         let seeds = (UInt64(2)..<42).filter { remainders.contains($0 % 6) }

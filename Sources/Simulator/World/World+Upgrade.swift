@@ -39,7 +39,8 @@ extension World {
         if isOld, nodes[node].life > 0, nodes[node].build == .newest { report.rollbacks += 1 }
         nodes[node].build = isOld ? initialVersion : .newest
         note(node, "runs a build that supports version \(nodes[node].build)")
-        if isOld, directory.hasOutsideEngine {
+        // Release 0.4.0 opens further engines.
+        if isOld, directory.hasOutsideEngine, initialVersion < .v5 {
             try violate("\(nodes[node].name) cannot roll back, because of its engine")
         }
         if !isOld, !directory.hasOutsideEngine, chance(30) { try requestOutsideEngine(node) }
