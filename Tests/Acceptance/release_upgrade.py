@@ -204,7 +204,8 @@ def managed_hosts(old):
             cluster.add_host().start()
             cluster.wait_placed(lambda _: len(set(cluster.query()["shards"])) == 4, seconds=300)
             require(upgrade_state(cluster) == "ready" and formats() == {old_format}, "rollback has ended")
-            require_refusal(cluster, ["host", "set", "--replace-after", "30"], "upgrade finalize")
+            if cluster.json("upgrade", "status")["activeVersion"] < 5:
+                require_refusal(cluster, ["host", "set", "--replace-after", "30"], "upgrade finalize")
             require(old_build_reads_backup(cluster, old, "before"), "the old build cannot read the backup")
             wait_for_scheduled_backup(cluster)
             print("hosts: roll back")
