@@ -155,7 +155,10 @@ def scheduled_backups_to_s3_restore_keys_and_users_onto_more_hosts(engine):
         secret.write_text(SECRET + "\r\n", "utf-8-sig")
         without_secret = s3_environment(port) | {"AWS_SECRET_ACCESS_KEY": ""}
         new.hosts[0].start(without_secret)
-        new.start(without_secret | {"AWS_SECRET_ACCESS_KEY_FILE": str(secret)})
+        # The server checks no signature, so only the endpoint shows whether a byte order mark is dropped.
+        endpoint = secret.with_name("endpoint")
+        endpoint.write_text(without_secret["AWS_ENDPOINT_URL"] + "\r\n", "utf-8-sig")
+        new.start(without_secret | {"AWS_SECRET_ACCESS_KEY_FILE": str(secret), "AWS_ENDPOINT_URL_FILE": str(endpoint)})
         new.init("--from", "s3://backups/a b", "--replicas", "3")
         require(new.contents() == KEYS, "the restored keys differ")
         new.wait_replicas_agree(100)
