@@ -13,6 +13,8 @@ extension Simulation {
         case lateFollower
         /// The leader's disk stands still at a write: another takes over.
         case standingDisk
+        /// A fourth voter restarts during its promotion, and the leader stops for good. The other three elect a leader.
+        case interruptedPromotion
         case over
     }
 
@@ -23,11 +25,13 @@ extension Simulation {
         var term: Term = 0
         /// Others could lead.
         var isDue = false
+        /// It does not restart before the trial ends.
+        var stoppedNode: Int?
 
         var allowsElections: Bool {
             switch current {
             case nil, .deafFollower?, .lateFollower?: false
-            case .lonelyLeader?, .standingDisk?, .over?: true
+            case .lonelyLeader?, .standingDisk?, .interruptedPromotion?, .over?: true
             }
         }
     }
@@ -35,12 +39,20 @@ extension Simulation {
     /// So long a majority that knows no leader may take: split votes are rare, and several in a row rarer.
     static var electionMax: UInt64 { 2_000 }
 
+    private static var promotionMax: UInt64 { 1_000 }
+
     mutating func scheduleTrials() {
         var time = now
         for trial in [Trial.deafFollower, .lateFollower, .lonelyLeader, .standingDisk] {
             queue.schedule(.trial(trial), at: time)
             queue.schedule(.trial(.over), at: time + Self.electionMax)
             time += Self.electionMax + 1_000
+        }
+        if knobs.changesMembers {
+            queue.schedule(.trial(.interruptedPromotion), at: time)
+            time += Self.promotionMax + Self.electionMax
+            queue.schedule(.trial(.over), at: time)
+            time += Self.settlingTime
         }
         queue.schedule(.end, at: time)
     }
@@ -70,8 +82,42 @@ extension Simulation {
             note(leader, "trial: its disk stands still")
             nodes[leader].diskStandsUntil = now + Self.electionMax
             post(.propose(bigEndianBytes(takeNumber()), token: nil), to: leader)
+        case .interruptedPromotion:
+            trial.isDue = false
+            guard voters.count == 3, let spare = nodes.firstIndex(where: { core.membership[$0.id] == nil }) else {
+                return
+            }
+            let id = nodes[spare].id
+            note(leader, "trial: it adds n\(id)")
+            if nodes[spare].life == 0 { try start(spare) }
+            post(.change(.add(id, address: "n\(id)", incarnation: nodes[spare].incarnation)), to: leader)
+            queue.schedule(.promotionWatch(spare, until: now + Self.promotionMax), at: now + 1)
         case .over: return
         }
+    }
+
+    /// Writes until the leader has applied the node's promotion, and then stops both.
+    mutating func interruptPromotion(of node: Int, until end: UInt64) throws {
+        (lossPercent, cut) = (0, [])
+        guard now < end, let leader = currentLeader, let core = nodes[leader].shell?.driver.core, leader != node else {
+            return
+        }
+        let id = nodes[node].id
+        guard core.membership.isVoter(id) else {
+            lossPercent = 20
+            // Entries after the promotion give the replicas logs of different lengths.
+            if core.membership[id] != nil, let promotion = core.unappliedMemberships.first {
+                post(.propose(bigEndianBytes(takeNumber()), token: nil), to: leader)
+                if nodes[node].shell?.driver.core.durable ?? 0 > promotion + 2 {
+                    sever(leader, node, bothWays: false)
+                }
+            }
+            return queue.schedule(.promotionWatch(node, until: end), at: now + delay(3))
+        }
+        trial = TrialState(current: trial.current, node: leader, term: core.term, isDue: true, stoppedNode: leader)
+        try crash(leader, powerFails: true)
+        try crash(node, powerFails: true)
+        queue.schedule(.restart(node: node), at: now + 50)
     }
 
     mutating func writeInTrial(until end: UInt64) {
@@ -93,5 +139,6 @@ extension Simulation {
             }
         }
         trial.current = .over
+        if let node = trial.stoppedNode.take() { try start(node) }
     }
 }

@@ -103,6 +103,7 @@ public struct Simulation {
         case converged
         case trial(Trial)
         case trialWrite(until: UInt64)
+        case promotionWatch(Int, until: UInt64)
         case end
     }
 
@@ -278,7 +279,7 @@ public struct Simulation {
         case .snapshotArrives(let from, let fromLife, let to, let header, let contents):
             try snapshotArrives(from: from, fromLife: fromLife, to: to, header, contents)
         case .restart(let node):
-            if nodes[node].shell == nil {
+            if nodes[node].shell == nil, node != trial.stoppedNode {
                 note(node, "restart")
                 try start(node)
             }
@@ -292,6 +293,7 @@ public struct Simulation {
             scheduleTrials()
         case .trial(let trial): try carryOut(trial)
         case .trialWrite(let end): writeInTrial(until: end)
+        case .promotionWatch(let node, let end): try interruptPromotion(of: node, until: end)
         case .end: break
         }
     }
