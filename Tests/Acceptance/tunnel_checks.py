@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import re
 import select
 import signal
 import socket
@@ -12,6 +13,7 @@ from pathlib import Path
 import grpc
 from auth_cluster import SecureHosts
 from checks import check
+from gateway_checks import expect, get
 from harness import MIXED, PROGRAM, Writers, require, wait_for
 from managed_cluster import ManagedCluster, one_host
 from rpc import tunnel_pb2
@@ -111,6 +113,33 @@ def tunnel_is_preferred_to_another_cluster_at_the_same_addresses(engine):
             remote.run("snapshot", "save", "--node", remote.host.replica(100).address, "--out", f"{remote.path}/saved")
             saved = remote.run("snapshot", "get", f"{remote.path}/saved", "owner")
             require(saved.decode().strip() == remote.path, "--node has reached the wrong cluster")
+
+
+@check(["lmdb"], waits=True)
+def tunnel_drops_the_requests_that_arrive_while_its_host_is_paused(engine):
+    workstation = Workstation()
+    with ManagedCluster(engine, shards=2).up() as cluster:
+        forwarder = next(host for host in cluster.hosts if host is not cluster.leader(100))
+        cluster.endpoints = ",".join(host.address for host in cluster.hosts if host is not forwarder)
+        forwarded = workstation.forward(("127.0.0.1", 15_000), forwarder.port)
+        command = ["timeout", "120", PROGRAM, "kv", "batch", "--in-order", "--timeout", "3", "--endpoints", forwarded]
+        with workstation.entered():
+            batch = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1,
+                                     env=cluster.environment())
+
+        def send(line):
+            print(line, file=batch.stdin)
+            return batch.stdout.readline()
+
+        with batch:
+            send("put k first")
+            require(re.search(r"^flotilla_tunnels\S* [1-9]", get(forwarder, "/metrics")[1], re.M), "no tunnel counts")
+            forwarder.signal(signal.SIGSTOP)
+            require("may or may not" in send("put k abandoned"), "the write has not timed out")
+            cluster.run("kv", "put", "k", "newer")
+            forwarder.signal(signal.SIGCONT)
+            wait_for("a read through the resumed host", lambda: "error" not in send("get k").lower())
+        expect(cluster.run("kv", "get", "k").strip(), b"newer")
 
 
 @check(MIXED)

@@ -61,6 +61,8 @@ extension Gateway {
     private var ownMetrics: String {
         var page = MetricsText()
         MetricsPage.redis(meters.report, &page)
+        page.gauge("flotilla_tunnels", "Client connections that the host forwards.", UInt64(tunnels.count))
+        page.counter("flotilla_tunnels_refused_total", "Tunnels refused at the host's limit.", tunnels.turnedAway)
         MetricsPage.process(
             .now, startedAt: state.startedAt, MemoryUsage(held: memory.held, budget: memory.bytes), &page)
         let certificates = state.options.tls.map { MetricsPage.text($0.certificates.status) } ?? ""

@@ -38,6 +38,7 @@ package final class Gateway: Sendable {
     let watches: WatchHub
     let memory: MemoryBudget
     let descriptors: DescriptorBudget
+    let tunnels: ConnectionGate
     let meters: RedisMeters = RedisMeters()
     let replicas: ReplicaCalls
     let http: Mutex<HTTPListener?> = Mutex(nil)
@@ -57,6 +58,7 @@ package final class Gateway: Sendable {
     package init(_ options: ServeOptions, cluster: Cluster?, services: [any GRPCService], log: Logger) async throws {
         let endpoint = try options.validated()
         descriptors = DescriptorBudget(limit: OpenFiles.raise(), servesRedis: options.respPort != nil, engine: 0)
+        tunnels = ConnectionGate(countMax: descriptors.grpc / 2)
         memory = options.memoryBudget
         let (state, replicas) = (GatewayState(options, log: log), ReplicaCalls(security: options.outgoing))
         (self.state, self.replicas) = (state, replicas)
@@ -81,7 +83,7 @@ package final class Gateway: Sendable {
             services: [
                 KvService(handler: pipeline), WatchService(hub: watches),
                 GatewayService(state: state, locator: locator, meters: meters),
-                TunnelService(state: state, sockets: ConnectionGate(countMax: descriptors.grpc / 2)),
+                TunnelService(state: state, sockets: tunnels),
                 RelayService(backend: state, broker: broker, notifier: notifier, waits: pipeline.waits, caches: caches),
             ] + services, connectionsMax: descriptors.grpc, memory: memory, work: state.work,
             clusterID: { state.clusterID }, isReady: { await state.readinessProblems().isEmpty })
