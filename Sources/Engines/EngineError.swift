@@ -56,4 +56,7 @@ extension EngineError {
     package static let outdatedCopy: EngineError = .mismatch(
         "its directory lacks acknowledged writes, so it is an outdated copy or its disk ignores fsync; "
             + "a replica with an empty directory must replace it")
+    package static let divergedCopy: EngineError = .mismatch(
+        "it has committed writes that its leader lacks, probably because another replica started from an older copy of "
+            + "its disk; keep its directory, which may have the only copy of them")
 }

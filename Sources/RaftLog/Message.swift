@@ -33,6 +33,11 @@ public struct Message: Sendable, Equatable {
     package var readIndex: ReadIndexMessage?
     /// Makes it a version-4 message, which release 0.2.0 refuses. It excludes `readIndex`.
     package var resultCheck: ResultMessage?
+    /// In a vote request or a vote: the sender's last committed entry. `encoded` omits it, so that older releases can
+    /// decode the message. A transport that drops it is safe, but an election during a membership change may never end.
+    public var committed: LogPosition?
+    /// In a granted pre-vote: the sender has known no leader since it started.
+    package var isFromRestartedVoter: Bool = false
 
     public init(
         from: ReplicaID, to: ReplicaID, fromIncarnation: Incarnation = Incarnation(high: 0, low: 0),
@@ -79,7 +84,7 @@ public struct Message: Sendable, Equatable {
             writer.byte((isPreVote ? 1 : 0) | (force ? 2 : 0))
         case .vote(let granted, let isPreVote):
             writer.byte(2)
-            writer.byte((granted ? 1 : 0) | (isPreVote ? 2 : 0))
+            writer.byte((granted ? 1 : 0) | (isPreVote ? 2 : 0) | (isFromRestartedVoter ? 4 : 0))
         case .append(let previous, let entries, let commit):
             writer.byte(3)
             writer.varint(previous.index)
@@ -127,6 +132,7 @@ public struct Message: Sendable, Equatable {
         case 2:
             let flags = try reader.byte()
             body = .vote(granted: flags & 1 != 0, isPreVote: flags & 2 != 0)
+            isFromRestartedVoter = flags & 4 != 0
         case 3:
             let previous = LogPosition(index: try reader.varint(), term: try reader.varint())
             let commit = try reader.varint()

@@ -7,7 +7,7 @@ extension RaftCore {
 
     /// Tries to become leader. With `force` (the leader hands over) there is no pre-vote.
     mutating func campaign(force: Bool) {
-        guard isVoter(in: membership), !isBlocked, !hasLostEntries else { return }
+        guard isVoter(in: membership), !isBlocked, !hasLostEntries, !contradictsLeader else { return }
         if isDiskStanding, configuration.plant != .standingDiskCampaigns { return }
         // A committed change that is not applied here may have taken our vote away (etcd #7280).
         if hasCommittedChangeUnapplied, configuration.plant != .campaignsBeforeApplying { return }
@@ -18,6 +18,7 @@ extension RaftCore {
         } else {
             role = .preCandidate
             votes[id] = true
+            hasRestartedVoter = !hasKnownLeader
             for peer in membership.voters where peer != id {
                 let request = envelope(
                     .requestVote(last: log.last, isPreVote: true, force: false), to: peer, term: term + 1)
@@ -29,7 +30,7 @@ extension RaftCore {
 
     private mutating func becomeCandidate(force: Bool) {
         role = .candidate
-        hardState = HardState(term: term + 1, vote: id)
+        hardState = HardState(term: force ? term + 1 : drawNextTerm(), vote: id)
         hardStateChanged = true
         votes = [:]
         resetElectionDeadline()
@@ -63,17 +64,28 @@ extension RaftCore {
         tally()
     }
 
-    /// Whether the candidate is the only voter, and so has every committed entry of this replica's log.
+    /// Commits an entry that the sender of a vote request or a vote has committed, as raft-rs does.
     ///
-    /// A candidate that crashed before applying this replica's removal needs its vote, and may have the shorter log.
-    private func isFromOnlyVoter(_ request: Message, last: LogPosition) -> Bool {
-        unappliedMemberships.isEmpty && membership.voters == [request.from]
-            && membership[request.from]?.incarnation == request.fromIncarnation && last.index >= commit
+    /// Without a leader, nothing else tells a replica that a membership change in its log is committed. The replica
+    /// with the longest log could then stay a learner, and refuse its vote to all others (etcd #12359).
+    mutating func learnCommit(_ position: LogPosition, from message: Message) {
+        guard role != .leader, !hearsALeader, position.index > commit, log.term(at: position.index) == position.term
+        else { return }
+        // The leader of an earlier term than the sender's may lack the entry, so it must not append here any more.
+        let senderTerm =
+            switch message.body {
+            case .requestVote(_, isPreVote: true, _), .vote(granted: true, isPreVote: true):
+                max(message.term, 1) - 1
+            default: message.term
+            }
+        if senderTerm > term { becomeFollower(term: senderTerm, leader: nil) }
+        advanceCommit(to: position.index)
+        // A candidate would count its votes by an outdated membership.
+        if role != .follower, hasCommittedChangeUnapplied { becomeFollower(term: term, leader: nil) }
     }
 
     mutating func answerVote(_ request: Message, last: LogPosition, isPreVote: Bool) {
-        let isUpToDate =
-            last >= log.last || isFromOnlyVoter(request, last: last) || configuration.plant == .voteIgnoresLog
+        let isUpToDate = last >= log.last || configuration.plant == .voteIgnoresLog
         if isPreVote {
             // Granted with the term that was asked about; the own term doesn't change.
             let granted = (isUpToDate || configuration.plant == .preVoteIgnoresLog) && request.term > term
@@ -97,6 +109,7 @@ extension RaftCore {
         guard role == (isPreVote ? .preCandidate : .candidate) else { return }
         // A granted pre-vote carries the asked term; an answer to an earlier question counts for nothing.
         if isPreVote, granted, message.term != term + 1 { return }
+        if message.isFromRestartedVoter { hasRestartedVoter = true }
         votes[message.from] = granted
         tally()
     }
@@ -116,6 +129,7 @@ extension RaftCore {
         invariant(role == .candidate && hardState.vote == id, "leader without an election in term \(term)")
         role = .leader
         leader = id
+        hasKnownLeader = true
         resignation = nil
         progress = [:]
         for peer in peers { progress[peer] = Progress(next: log.last.index + 1) }

@@ -319,6 +319,10 @@ extension RaftCore {
     }
 
     private mutating func needSnapshot(_ peer: ReplicaID, _ follower: inout Progress) {
+        // The snapshot would replace another history unnoticed. An empty append lets the follower compare first.
+        if follower.match == 0 {
+            send(.append(previous: LogPosition(index: openingIndex, term: term), entries: [], commit: 0), to: peer)
+        }
         follower.become(.snapshot, next: follower.next)
         output.neededSnapshots.append(peer)
     }

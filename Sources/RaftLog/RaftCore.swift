@@ -43,6 +43,8 @@ public struct RaftCore: Sendable {
         /// A replica that has just started campaigns without waiting for an election timeout, so that a new or restarted
         /// group serves sooner. PreVote protects a live leader.
         public var campaignsAtStart: Bool = false
+        /// See `drawNextTerm`. Only tests that replay the paper's figures turn it off.
+        package var skipsTermsAfterRestart: Bool = true
         /// A known defect that is put back, for the simulator to find.
         package var plant: Plant?
 
@@ -98,6 +100,10 @@ public struct RaftCore: Sendable {
     var votedLife: Incarnation?
     /// The leader has handed over, for example because it was removed, and that very change is not applied here yet.
     var takesOverWhenApplied = false
+    /// It has led or followed a leader since it started.
+    var hasKnownLeader: Bool = false
+    /// A replica without `hasKnownLeader` has granted this campaign's pre-vote.
+    var hasRestartedVoter: Bool = false
 
     // Leadership.
     package var progress: [ReplicaID: Progress] = [:]
@@ -132,6 +138,10 @@ public struct RaftCore: Sendable {
     /// The disk lacks entries that this replica has acknowledged. Its vote could elect a leader without committed entries,
     /// so it ignores all messages and never campaigns. Replace it with a new member.
     public private(set) var hasLostEntries: Bool = false
+
+    /// The leader lacks entries that are committed here, so a quorum has lost acknowledged writes. This replica may have
+    /// their only copy. It ignores all messages and snapshots, and never campaigns.
+    public internal(set) var contradictsLeader: Bool = false
 
     /// Indexes of membership entries that are in the log and not applied.
     package var unappliedMemberships: [LogIndex] = []
@@ -273,7 +283,12 @@ public struct RaftCore: Sendable {
             hasLostEntries = true
             becomeFollower(term: term, leader: nil)
         }
-        guard !hasLostEntries else { return }
+        guard !hasLostEntries, !contradictsLeader else { return }
+        if let position = message.committed {
+            // Across two histories, the leader could be a replica that all the others contradict.
+            if contradictsCommitted(position) { return }
+            learnCommit(position, from: message)
+        }
         if message.term > term {
             switch message.body {
             case .requestVote(_, let isPreVote, let force):
@@ -302,6 +317,10 @@ public struct RaftCore: Sendable {
         case .requestVote(let last, let isPreVote, _): answerVote(message, last: last, isPreVote: isPreVote)
         case .vote(let granted, let isPreVote): countVote(message, granted: granted, isPreVote: isPreVote)
         case .append(let previous, let entries, let commit):
+            guard !contradictsCommitted(previous, followedBy: entries) else {
+                contradictsLeader = true
+                return becomeFollower(term: term, leader: nil)
+            }
             followLeader(message.from)
             handleAppend(message, previous: previous, entries: entries, leaderCommit: commit)
         case .heartbeat(let commit, let round):
@@ -335,7 +354,7 @@ public struct RaftCore: Sendable {
         return membership[id].map { $0.incarnation == incarnation ?? $0.incarnation } == true
     }
 
-    private var hearsALeader: Bool {
+    var hearsALeader: Bool {
         if configuration.plant == .noVoteLease { return false }
         if role == .leader { return true }
         guard leader != nil, let leaderHeardAt else { return false }
@@ -347,11 +366,18 @@ public struct RaftCore: Sendable {
         if role != .follower { becomeFollower(term: term, leader: from) }
         leader = from
         leaderHeardAt = now
+        hasKnownLeader = true
         resetElectionDeadline()
     }
 
     func envelope(_ body: Message.Body, to peer: ReplicaID, term messageTerm: Term? = nil) -> Message {
-        Message(from: id, to: peer, term: messageTerm ?? term, body: body)
+        var message = Message(from: id, to: peer, term: messageTerm ?? term, body: body)
+        if case .vote(granted: true, isPreVote: true) = body { message.isFromRestartedVoter = !hasKnownLeader }
+        switch body {
+        case .requestVote, .vote: message.committed = log.term(at: commit).map { LogPosition(index: commit, term: $0) }
+        default: break
+        }
+        return message
     }
 
     mutating func send(_ body: Message.Body, to peer: ReplicaID) {

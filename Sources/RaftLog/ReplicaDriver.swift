@@ -361,7 +361,7 @@ public struct ReplicaDriver: Sendable {
         // A snapshot that was meant for an earlier life of this replica would make a voter of a wiped disk.
         let position = snapshot.header.applied.position
         let membership = snapshot.header.membership
-        guard membership[id]?.incarnation == incarnation else {
+        guard membership[id]?.incarnation == incarnation, !core.contradictsLeader else {
             discardedFamilies += snapshot.families
             return
         }

@@ -69,6 +69,7 @@ extension Simulation {
     mutating func observe(_ node: Int) throws {
         guard let shell = nodes[node].shell else { return }
         let core = shell.driver.core
+        if core.contradictsLeader { try violate("n\(core.id) has committed entries that its leader lacks") }
         if core.hasLostEntries { try violate("n\(core.id) lacks entries that its leader counts as acknowledged") }
         if core.term < shell.termSeen {
             try violate("n\(core.id): term went back from \(shell.termSeen) to \(core.term)")

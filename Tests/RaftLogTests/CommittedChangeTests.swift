@@ -60,26 +60,6 @@ import Testing
         #expect(one.driver.core.commit == 2)
     }
 
-    /// Replica 1 has applied its removal, and has an entry that the candidate lacks.
-    @Test(arguments: [([2], true), ([2, 3], false), ([3], false)] as [([UInt64], Bool)])
-    func removedReplicaVotesForTheOnlyVoterDespiteAShorterLog(voters: [UInt64], isGranted: Bool) {
-        let members = DriverFixture.membership.members.filter { voters.contains($0.id.rawValue) }
-        let one = DriverFixture(logTerms: [1], voters: Membership(members: members))
-        for isPreVote in [true, false] {
-            one.receive(2, term: 2, .requestVote(last: BootstrapRecord.position, isPreVote: isPreVote, force: false))
-            #expect(one.settle() == [.vote(granted: isGranted, isPreVote: isPreVote)])
-        }
-    }
-
-    @Test func replacedReplicaVotesForTheOnlyVoterDespiteAShorterLog() throws {
-        let two = Membership(members: DriverFixture.membership.members.filter { $0.id.rawValue < 3 })
-        let replaced = try two.applying(
-            .replace(ReplicaID(1), address: "n1", incarnation: Incarnation(high: 7, low: 7)), at: 1)
-        let one = DriverFixture(logTerms: [1], voters: replaced)
-        one.receive(2, term: 2, .requestVote(last: BootstrapRecord.position, isPreVote: true, force: false))
-        #expect(one.settle() == [.vote(granted: true, isPreVote: true)])
-    }
-
     // MARK: - Snapshots of later terms
 
     private func snapshot(at index: LogIndex, madeIn term: Term) -> SnapshotInstall {

@@ -31,13 +31,13 @@ final class DriverFixture {
         Entry(index: index, term: term, kind: .command, stamp: 0, payload: Array("\(index)@\(term)".utf8))
     }
 
-    func receive(_ from: UInt64, term: Term, _ body: Message.Body) {
+    func receive(_ from: UInt64, term: Term, _ body: Message.Body, committed: LogPosition? = nil) {
         let from = ReplicaID(from)
-        driver.receive(
-            Message(
-                from: from, to: ReplicaID(1), fromIncarnation: Self.incarnation(from),
-                toIncarnation: Self.incarnation(ReplicaID(1)), term: term, body: body),
-            now: now)
+        var message = Message(
+            from: from, to: ReplicaID(1), fromIncarnation: Self.incarnation(from),
+            toIncarnation: Self.incarnation(ReplicaID(1)), term: term, body: body)
+        message.committed = committed
+        driver.receive(message, now: now)
     }
 
     func append(_ from: UInt64, term: Term, after previous: LogPosition, _ terms: [Term], commit: LogIndex = 0) {

@@ -115,7 +115,11 @@ enum Transcript {
     }
 
     struct Runner {
-        private var configuration = ReplicaDriver.Configuration()
+        private var configuration = {
+            var configuration = ReplicaDriver.Configuration()
+            configuration.core.skipsTermsAfterRestart = false
+            return configuration
+        }()
         private var founded: TranscriptGroup?
         private var nextToken: UInt64 = 1
 

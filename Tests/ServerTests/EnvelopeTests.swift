@@ -33,6 +33,16 @@ import Wire
         #expect(packer.isEmpty)
     }
 
+    @Test func aVoteCarriesItsCommittedEntryOutsideTheMessage() throws {
+        var (packer, unpacker) = (EnvelopePacker(gid: 100), EnvelopeUnpacker())
+        var vote = Message(from: ReplicaID(0), to: ReplicaID(1), term: 3, body: .vote(granted: false, isPreVote: true))
+        let released = vote.encoded
+        vote.committed = LogPosition(index: 9, term: 2)
+        for message in [vote, heartbeat] { packer.add(message) }
+        #expect(try carry(&packer, &unpacker) == [vote, heartbeat])
+        #expect(vote.encoded == released)
+    }
+
     @Test func aHeartbeatPassesALongMessage() throws {
         var packer = EnvelopePacker(gid: 100)
         var unpacker = EnvelopeUnpacker()

@@ -28,7 +28,7 @@ struct Driving: Sendable {
     private var resignation: RaftCore.Resignation?
     private var begunTerm: Term = 0
     private var clockJumps = false
-    private var hasLostEntries: Bool = false
+    private var hasFailed: Bool = false
 
     init(_ driver: ReplicaDriver, tickInterval: Milliseconds, now: Milliseconds) {
         self.driver = driver
@@ -124,7 +124,9 @@ struct Driving: Sendable {
             waitsFor = driver.waitsFor
             events.append(.waits(forStaged: waitsFor))
         }
-        if driver.core.hasLostEntries, !exchange(&hasLostEntries, with: true) { events.append(.failed(.outdatedCopy)) }
+        if driver.core.hasLostEntries || driver.core.contradictsLeader, !exchange(&hasFailed, with: true) {
+            events.append(.failed(driver.core.hasLostEntries ? .outdatedCopy : .divergedCopy))
+        }
         return events
     }
 }

@@ -59,7 +59,11 @@ package struct EnvelopePacker {
     private func append(_ content: Content, to frame: inout ByteWriter) {
         switch content {
         case .whole(let message, let bytes):
-            RaftFrame.Envelope(gid: gid).append(to: &frame, expecting: bytes) { message.encode(to: &$0) }
+            var envelope = RaftFrame.Envelope(gid: gid)
+            if let committed = message.committed {
+                (envelope.committedIndex, envelope.committedTerm) = (committed.index, committed.term)
+            }
+            envelope.append(to: &frame, expecting: bytes) { message.encode(to: &$0) }
         case .piece(let piece, let isLast):
             RaftFrame.Envelope(gid: gid, isPiece: true, isLastPiece: isLast)
                 .append(to: &frame, expecting: piece.count) { $0.bytes += piece }
@@ -101,7 +105,11 @@ package struct EnvelopeUnpacker {
             whole += bytes
             // No more than a stream's own share of the budget covers.
             defer { whole.recycle(bytesMax: 8 << 10) }
-            return try Message(encoded: whole)
+            var message = try Message(encoded: whole)
+            if envelope.committedIndex > 0 {
+                message.committed = LogPosition(index: envelope.committedIndex, term: envelope.committedTerm)
+            }
+            return message
         }
         pieces += bytes
         guard pieces.count <= Self.messageBytesMax else { throw CodingError("Raft message (too long)") }

@@ -25,6 +25,9 @@ public enum RaftFrame {
         public var gid: GroupID
         public var isPiece: Bool
         public var isLastPiece: Bool
+        /// The message's `committed`, or 0.
+        package var committedIndex: UInt64 = 0
+        package var committedTerm: UInt64 = 0
 
         public init(gid: GroupID, isPiece: Bool = false, isLastPiece: Bool = false) {
             self.gid = gid
@@ -39,6 +42,8 @@ public enum RaftFrame {
                 $0.field(2, expecting: expected, message)
                 $0.field(3, isPiece)
                 $0.field(4, isLastPiece)
+                $0.field(5, committedIndex)
+                $0.field(6, committedTerm)
             }
         }
     }
@@ -85,6 +90,8 @@ public enum RaftFrame {
             case (2, .bytes): message = try reader.blob()
             case (3, .varint): envelope.isPiece = try reader.varint() != 0
             case (4, .varint): envelope.isLastPiece = try reader.varint() != 0
+            case (5, .varint): envelope.committedIndex = try reader.varint()
+            case (6, .varint): envelope.committedTerm = try reader.varint()
             default: try reader.skip(field)
             }
         }

@@ -103,6 +103,11 @@ public nonisolated struct Flotilla_V1_RaftEnvelope: Sendable {
 
   public var lastPiece: Bool = false
 
+  /// With a vote request or a vote: the sender's last committed entry. Releases before 0.5.0 ignore it.
+  public var committedIndex: UInt64 = 0
+
+  public var committedTerm: UInt64 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1160,7 +1165,7 @@ nonisolated extension Flotilla_V1_RaftFrame: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension Flotilla_V1_RaftEnvelope: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".RaftEnvelope"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}message\0\u{3}is_piece\0\u{3}last_piece\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}message\0\u{3}is_piece\0\u{3}last_piece\0\u{3}committed_index\0\u{3}committed_term\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1172,6 +1177,8 @@ nonisolated extension Flotilla_V1_RaftEnvelope: SwiftProtobuf.Message, SwiftProt
       case 2: try { try decoder.decodeSingularBytesField(value: &self.message) }()
       case 3: try { try decoder.decodeSingularBoolField(value: &self.isPiece) }()
       case 4: try { try decoder.decodeSingularBoolField(value: &self.lastPiece) }()
+      case 5: try { try decoder.decodeSingularUInt64Field(value: &self.committedIndex) }()
+      case 6: try { try decoder.decodeSingularUInt64Field(value: &self.committedTerm) }()
       default: break
       }
     }
@@ -1190,6 +1197,12 @@ nonisolated extension Flotilla_V1_RaftEnvelope: SwiftProtobuf.Message, SwiftProt
     if self.lastPiece != false {
       try visitor.visitSingularBoolField(value: self.lastPiece, fieldNumber: 4)
     }
+    if self.committedIndex != 0 {
+      try visitor.visitSingularUInt64Field(value: self.committedIndex, fieldNumber: 5)
+    }
+    if self.committedTerm != 0 {
+      try visitor.visitSingularUInt64Field(value: self.committedTerm, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1198,6 +1211,8 @@ nonisolated extension Flotilla_V1_RaftEnvelope: SwiftProtobuf.Message, SwiftProt
     if lhs.message != rhs.message {return false}
     if lhs.isPiece != rhs.isPiece {return false}
     if lhs.lastPiece != rhs.lastPiece {return false}
+    if lhs.committedIndex != rhs.committedIndex {return false}
+    if lhs.committedTerm != rhs.committedTerm {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
