@@ -17,11 +17,13 @@ package struct HealthProblem: Sendable, Equatable, Encodable {
         case controllerUnavailable, noLeader, shardsUnserved, writesRefused, replicasDisagree
         case underReplicated, hostDown, replicaUnready, alarm, diskFull, controllerUnreachable, clockJump, backupFailing
         case singleVoter, emptyHostDown, directorySetAside, placementWaiting, backupPaused, diskFilling, certificate
-        case upgradeUnfinished, shardTooLarge, backupTarget, backupLost, backupInconsistent
+        case upgradeUnfinished, shardTooLarge, backupTarget, backupLost, backupInconsistent, writesMayBeLost
 
         package var severity: Severity {
             switch self {
-            case .controllerUnavailable, .noLeader, .shardsUnserved, .writesRefused, .replicasDisagree: .critical
+            case .controllerUnavailable, .noLeader, .shardsUnserved, .writesRefused, .replicasDisagree,
+                .writesMayBeLost:
+                .critical
             case .underReplicated, .hostDown, .replicaUnready, .alarm, .diskFull, .controllerUnreachable, .clockJump,
                 .backupFailing:
                 .degraded

@@ -34,9 +34,15 @@ extension HostListing {
             hasKeys
             ? "on that host, `flotilla group recover --db \(word) --force-new-membership` applies its log, and "
                 + "`flotilla snapshot dump \(word)` prints its keys; " : ""
-        return HealthProblem(
-            .directorySetAside, subject, "\(path) is set aside, and may have writes that the cluster lacks",
-            remedy: reading + "delete the directory when you no longer need it")
+        let remedy = reading + "delete the directory when you no longer need it"
+        guard path.hasSuffix(ManagedReplica.divergedSuffix) else {
+            let text = "\(path) is set aside, and may have writes that the cluster lacks"
+            return HealthProblem(.directorySetAside, subject, text, remedy: remedy)
+        }
+        let text =
+            "acknowledged writes may be lost: \(path) has committed entries that its group lacks, probably because "
+            + "another host started from an older copy of its disk"
+        return HealthProblem(.writesMayBeLost, subject, text, remedy: remedy)
     }
 
     private func backupProblems(now: UInt64) -> [HealthProblem] {

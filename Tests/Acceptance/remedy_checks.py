@@ -143,6 +143,70 @@ def follower_from_an_older_copy_is_rebuilt(engine):
         expect(cluster.contents(), keys)
 
 
+def lose_writes_to_an_older_copy(cluster, restart_after_copy):
+    """Stops all hosts. Returns the only one with the 200 lost keys, the one with an older disk, and the third."""
+    absent = cluster.leader(100)
+    witness, copied = (host for host in cluster.hosts if host is not absent)
+    cluster.run("kv", "put", "before", "1")
+    with frozen([copied]):
+        subprocess.run(["cp", "-a", copied.directory, copied.directory + ".copy"], check=True)
+    if restart_after_copy:
+        copied.stop()
+        copied.start()
+
+        def known_starts():
+            hosts = json.loads(Path(absent.directory, "HOST").read_text())["registry"]["hosts"]
+            return next(host["starts"] for host in hosts if host["address"] == copied.address)
+
+        wait_for("the second start in the registry", lambda: known_starts() == 2)
+    absent.crash()
+    cluster.put_many([(f"lost{number}", "1") for number in range(200)])
+    # A further write tells the follower that the earlier ones are committed.
+    cluster.run("kv", "put", "last", "1")
+    for host in (witness, copied):
+        host.crash()
+    shutil.rmtree(copied.directory)
+    os.rename(copied.directory + ".copy", copied.directory)
+    return witness, copied, absent
+
+
+@check(["mixed"], waits=True)
+def only_copy_of_lost_writes_is_set_aside_and_reported(engine):
+    with ManagedCluster(engine).up() as cluster:
+        witness, copied, absent = lose_writes_to_an_older_copy(cluster, restart_after_copy=False)
+        for host in (copied, absent):
+            host.start()
+        cluster.run("kv", "put", "after", "1", "--timeout", "30")
+        witness.start()
+        problem = wait_for(
+            "the report", lambda: [each for each in problems(cluster, "writesMayBeLost") if "group-100" in str(each)],
+            60, 0.5)[0]
+        cluster.run("host", "resume", "--wait", timeout=120)
+        expect(cluster.contents(), {"before": "1", "after": "1"})
+        require(cluster.cli("health")[0] != 0, "the cluster is reported healthy")
+
+        dumps = [offline(*shlex.split(command)) for command in re.findall("`flotilla (.*?)`", problem["remedy"])]
+        expect([code for code, _ in dumps], [0, 0])
+        expect(len(re.findall(r"lost\d", dumps[1][1])), 200)
+        for directory in Path(witness.directory, "replicas").glob("*.diverged"):
+            shutil.rmtree(directory)
+        wait_healthy(cluster)
+
+
+@check(["lmdb"], waits=True)
+def copy_from_an_earlier_start_is_refused_without_a_controller(engine):
+    with ManagedCluster(engine).up() as cluster:
+        witness, copied, absent = lose_writes_to_an_older_copy(cluster, restart_after_copy=True)
+        copied.start()
+        wait_for("its replicas", lambda: copied.replica(100))
+        absent.start()
+        expect(copied.process.wait(30), 64)
+        code, log = copied.refusal()
+        require(code == 64 and "outdated copy" in log, f"a second start ends with {code}: {log}")
+        witness.start()
+        cluster.run("kv", "get", "lost199", "--timeout", "30")
+
+
 @check(["rocksdb"], waits=True)
 def health_reports_a_write_refused_for_space(engine):
     own_mounts()

@@ -18,6 +18,11 @@ struct ClusterContact {
     var callers: Set<String> = []
     /// A host whose cluster includes this address, although this host has initialized itself.
     var claimedBy: String?
+    /// The controller has accepted the directory's start count, and the host has raised it. Raising it earlier would
+    /// hide an outdated copy.
+    var hasCountedStart: Bool = false
+    /// Another host knows of a later start of this directory.
+    var isOutdatedCopy: Bool = false
     var isAnnouncing: Bool = false
     /// These keep messages from being logged repeatedly.
     var refusedBy: Set<String> = []
@@ -39,6 +44,7 @@ extension HostAgent {
             contact.claimedBy = request.caller
             reportWakeup.signal()
         }
+        compareStarts(with: request.starts?[id])
         if let caller = request.caller, registry == nil, contact.callers.count < HostRegistry.hostsMax,
             Address(toCall: caller) != nil
         {
@@ -50,6 +56,18 @@ extension HostAgent {
         (identity.callers, identity.registry) = (contact.callers.sorted(), directory.contents.registry)
         identity.reachedGroups = monitor?.reachedGroups
         return identity
+    }
+
+    /// Kills the replicas of an outdated copy at once, because the other host's replicas are about to ask for their votes.
+    private func compareStarts(with known: UInt64?) {
+        guard !contact.hasCountedStart, let known, known > directory.savedStarts else { return }
+        contact.isOutdatedCopy = true
+        for replica in replicas.values { replica.kill() }
+        reportWakeup.signal()
+    }
+
+    private func refuseOutdatedCopy() throws {
+        if contact.isOutdatedCopy { throw Self.rejected(HostRegistry.outdatedCopyRejection) }
     }
 
     func initialize(_ request: InitRequest) async throws -> InitResponse {
@@ -92,12 +110,13 @@ extension HostAgent {
             // The controller would count a report as this host's heartbeat, so the stored registry decides.
             if let rejection = trial.admit(makeReport(trial, isStarting: false)) { throw Self.rejected(rejection) }
         } else {
-            try await report(isStarting: true)
+            try await report()
         }
         let others = await responses.filter { !isDryRun || $0.id != id }
         if others.contains(where: { $0.address == options.address }) {
             throw ServeError("another host already runs at \(options.address); choose another address", exitCode: 69)
         }
+        try refuseOutdatedCopy()
         // Replicas from before a forced recovery must not start, because they could form their old quorum.
         if !contact.isCurrent { followLatest(of: others.compactMap(\.registry)) }
         guard let registry, let foreign = others.first(where: { $0.registry != nil }),
@@ -116,15 +135,22 @@ extension HostAgent {
                     "\(options.address) belongs to the cluster of \(other), but \(directory.path) does not; start with the "
                         + "original --data-dir, or with an empty one and --join \(other)", exitCode: 64)
             }
-            if registry != nil { try await report(isStarting: false) }
+            try refuseOutdatedCopy()
+            try await report()
+            if contact.isCurrent, !contact.isOutdatedCopy, !exchange(&contact.hasCountedStart, with: true) {
+                directory.contents.starts += 1
+                save()
+                continue
+            }
             if !contact.isCurrent { try await fetchRegistry() }
             let isBusy = !contact.isCurrent || monotonicTime() < contact.changedAt + Self.busyTime
             await reportWakeup.wait(upTo: isBusy ? Self.busyInterval : Self.reportInterval)
         }
     }
 
-    private func report(isStarting: Bool) async throws {
+    private func report() async throws {
         guard let registry else { return }
+        let isStarting = !contact.hasCountedStart
         if contact.controller?.endpoints != registry.controllers {
             contact.controller = ControllerClient(
                 endpoints: registry.controllers, deadline: .seconds(1), security: options.gateway.clientSecurity)
@@ -187,6 +213,7 @@ extension HostAgent {
     func fetchRegistry() async throws {
         let known = options.join + contact.callers + (registry?.hosts.map(\.address) ?? [])
         let found = await askPeers(known.filter { $0 != options.address }).compactMap(\.registry)
+        try refuseOutdatedCopy()
         if registry != nil {
             followLatest(of: found)
         } else if let cluster = found.max(by: { $0.revision < $1.revision }) {
@@ -216,12 +243,15 @@ extension HostAgent {
 
     private func ask(_ address: String) async -> HostIdentity? {
         do {
-            let isMember = registry?.hosts.contains { $0.address == address && $0.state != .removed } == true
-            let request =
-                isDryRun
-                ? IdentifyRequest()
-                : IdentifyRequest(caller: options.address, expectedCluster: isMember ? registry?.id : nil)
-            return try await peers.send(HostRPC.identify, request, to: address, timeout: .seconds(1))
+            var request = IdentifyRequest()
+            if !isDryRun {
+                let members = registry?.hosts.filter { $0.address == address && $0.state != .removed } ?? []
+                (request.caller, request.expectedCluster) = (options.address, members.isEmpty ? nil : registry?.id)
+                request.starts = members.reduce(into: [:]) { $0[$1.id] = $1.starts }
+            }
+            let identity = try await peers.send(HostRPC.identify, request, to: address, timeout: .seconds(1))
+            compareStarts(with: identity.registry?[host: id]?.starts)
+            return identity
         } catch {
             if error.code != .unavailable, contact.refusedBy.insert(address).inserted {
                 log.warning("\(error.message)")

@@ -52,7 +52,6 @@ package actor HostAgent {
     /// Starts listening. Throws if the cluster rejects the directory.
     package func start() async throws {
         try await checkDirectory()
-        directory.contents.starts += 1
         if registry == nil, options.initializesItself {
             var cluster = HostRegistry(id: randomID(), settings: HostRegistry.Settings())
             cluster.settings.replicas = 1
@@ -75,6 +74,8 @@ package actor HostAgent {
 
     /// Returns when the task is cancelled, and throws if the cluster rejects the host. Call `stop` afterwards.
     package func run() async throws {
+        // Two hosts that start together have asked each other before they listened. One may be an outdated copy.
+        if registry != nil, !contact.isCurrent { try await fetchRegistry() }
         try await withThrowingTaskGroup { tasks in
             tasks.addTask { await self.supervise() }
             tasks.addTask { await self.monitor?.run() }
@@ -117,7 +118,7 @@ package actor HostAgent {
         if hasGroup { handler() } else { firstGroupHandler = handler }
     }
 
-    private func save() {
+    func save() {
         do {
             try directory.save()
             saveProblem = nil
@@ -131,7 +132,7 @@ package actor HostAgent {
     private func supervise() async {
         while !Task.isCancelled {
             let before = (replicas.mapValues(\.report), appliedRevision)
-            if let registry { reconcile(registry) }
+            if let registry, !contact.isOutdatedCopy { reconcile(registry) }
             if (replicas.mapValues(\.report), appliedRevision) != before { reportWakeup.signal() }
             let isIdle = replicas.allSatisfy { $1.isRunning && directory.contents.created.contains($0) }
             await supervisionWakeup.wait(upTo: isIdle ? Self.idleInterval : Self.supervisionInterval)

@@ -7,6 +7,8 @@ struct IdentifyRequest: Codable, Sendable {
     var caller: String?
     /// The caller's `HostRegistry.id`, if that registry has a host at the called address.
     var expectedCluster: String?
+    /// The start counts in the caller's registry, of the hosts at the called address.
+    var starts: [HostID: UInt64]?
 }
 
 /// The options of `flotilla init`. An absent one takes its default.

@@ -1,6 +1,7 @@
 internal import Engines
 internal import FlotillaCommandSupport
 internal import FlotillaPlacement
+internal import Glibc
 internal import Logging
 
 /// Performs the steps of `ReplicaSupervision` for one replica. Only its `HostAgent` uses it.
@@ -25,6 +26,8 @@ final class ReplicaProcess {
     /// A failed conversion is not repeated before the host restarts.
     private var conversionProblem: String?
     private var convertsNext: Bool = false
+    /// The directory has committed entries that its group lacks, and is not set aside yet.
+    private var hasDiverged: Bool = false
 
     init(_ name: String, in directory: HostDirectory, wakeup: Wakeup, log: Logger) {
         (self.name, self.wakeup, self.log) = (name, wakeup, log)
@@ -48,6 +51,7 @@ final class ReplicaProcess {
     /// - Returns: whether the directory is to be deleted now.
     func reconcile(_ arguments: ReplicaArguments?, hadDirectory: Bool, mayRestart: Bool) -> Bool {
         collectExit()
+        if hasDiverged { setAside() }
         let step = supervision.next(
             arguments?.replica.state, hasDirectory: running != nil || hasDirectory, hadDirectory: hadDirectory,
             now: monotonicTime())
@@ -61,8 +65,19 @@ final class ReplicaProcess {
             convertsNext = restart == .convert
             stop()
         }
-        return step == .delete
+        return step == .delete && !hasDiverged
     }
+
+    /// Under its new name, the directory belongs to no replica, so no host starts or deletes it.
+    private func setAside() {
+        let newPath = path + ManagedReplica.divergedSuffix
+        guard rename(path, newPath) == 0 else { return }
+        try? syncDirectory(String(path.dropLast(name.count)))
+        hasDiverged = false
+        log.error("replica \(name) is set aside as \(newPath); see `flotilla health`")
+    }
+
+    func kill() { running?.process.child.kill() }
 
     func stop() {
         guard let child = running?.process.child else { return }
@@ -102,7 +117,8 @@ final class ReplicaProcess {
         guard let (process, job) = running, let code = process.child.exitCode else { return }
         let wasStopping = stoppingSince != nil
         (running, stoppingSince) = (nil, nil)
-        let isPermanent = code == SupervisedProcess.storageFailure
+        hasDiverged = code == SupervisedProcess.divergence
+        let isPermanent = hasDiverged || code == SupervisedProcess.storageFailure
         if code == 0 || (wasStopping && !isPermanent) { return supervision.stopped() }
         let reason = process.readFailure()
         if job == .convert { conversionProblem = "the conversion failed: \(reason)" }

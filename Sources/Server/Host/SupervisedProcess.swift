@@ -5,6 +5,8 @@ internal import Glibc
 package final class SupervisedProcess: Sendable {
     /// A managed replica exits with this code after a failed write or fsync.
     package static let storageFailure: Int32 = 74
+    /// It exits with this code if it has committed entries that its leader lacks.
+    package static let divergence: Int32 = 76
     private static let outputBytesMax: Int = 1_024
 
     let child: ChildProcess

@@ -3,6 +3,10 @@ package import Keyspace
 extension HostRegistry {
     package static let hostsMax: Int = 1_024
 
+    package static let outdatedCopyRejection: String =
+        "its directory is an outdated copy, which may lack acknowledged writes; use the original, or \(rejoinRemedy)"
+    private static let rejoinRemedy: String = "start the host on an empty --data-dir to add it again"
+
     /// Registers a host or updates its entry. Returns why the host must stop instead.
     package mutating func admit(_ report: HostReport) -> String? {
         if let problem = ManagedHost.problem(address: report.address, zone: report.zone) { return problem }
@@ -11,14 +15,11 @@ extension HostRegistry {
             hosts.append(ManagedHost(id: report.id, address: report.address, zone: report.zone))
             return admit(report)
         }
-        let remedy = "start the host on an empty --data-dir to add it again"
+        let remedy = Self.rejoinRemedy
         guard host.address == report.address || host.address == report.movedFrom else {
             return "its directory belongs to \(host.address); \(remedy)"
         }
-        if report.isStarting, report.starts < host.starts {
-            return
-                "its directory is an outdated copy, which may lack acknowledged writes; use the original, or \(remedy)"
-        }
+        if report.isStarting, report.starts < host.starts { return Self.outdatedCopyRejection }
         if host.state == .removed, replicas(on: host.id).isEmpty { return "it was removed from the cluster; \(remedy)" }
         (host.zone, host.starts) = (report.zone, max(host.starts, report.starts))
         let hasMoved = host.address != report.address

@@ -29,7 +29,7 @@ package struct HostReport: Sendable, Equatable, Codable {
     package var movedFrom: String?
     package var zone: String
     package var starts: UInt64 = 0
-    /// The host has not counted this start yet, and runs no replica.
+    /// The host has not counted this start yet. It does so once the controller has accepted such a report.
     package var isStarting: Bool = false
     /// The `HostRegistry.id` and the revision that the host follows.
     package var registryID: String = ""

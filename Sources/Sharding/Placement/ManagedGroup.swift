@@ -67,8 +67,11 @@ package struct ManagedReplica: Sendable, Equatable, Codable {
 
     static func namePrefix(_ gid: GroupID) -> String { gid == .controller ? "controller-" : "group-\(gid)-" }
 
+    /// A host appends it to the name of a directory whose committed entries contradict the group's leader.
+    package static let divergedSuffix: String = ".diverged"
+
     package static func isName(_ name: String) -> Bool {
-        let parts = name.split(separator: "-")
+        let parts = name.dropLast(name.hasSuffix(divergedSuffix) ? divergedSuffix.count : 0).split(separator: "-")
         return parts.first == (parts.count == 2 ? "controller" : "group") && parts.count > 1
             && parts.dropFirst().allSatisfy { UInt64($0) != nil }
     }

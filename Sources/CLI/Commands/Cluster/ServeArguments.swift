@@ -184,7 +184,9 @@ struct ServeArguments: ParsableArguments {
             report(failure: failure.description)
             // Nothing can be saved any more; leaving at once can't make it worse.
             fflush(nil)
-            if managed, case .stopped = failure { ProcessEnd.now(SupervisedProcess.storageFailure) }
+            if managed, case .stopped(let error) = failure {
+                ProcessEnd.now(error == .divergedCopy ? SupervisedProcess.divergence : SupervisedProcess.storageFailure)
+            }
             ProcessEnd.now(Exit.failed.rawValue)
         }
         logger.info("shutting down")
