@@ -3,7 +3,7 @@ internal import FlotillaPlacement
 internal import Keyspace
 internal import RaftLog
 
-/// The state of the scenarios `growth`, `hosts`, `host-recovery`, `many-hosts`, `rolling-wipe` and `stalled-voter`.
+/// The state of the scenarios with managed hosts.
 final class ManagedHosts {
     /// A machine that runs `flotilla start`.
     final class Machine {
@@ -20,7 +20,7 @@ final class ManagedHosts {
         var downUntil: UInt64 = 0
         /// Until then, it runs its replicas and does not report.
         var silentUntil: UInt64 = 0
-        /// The names of its directories from before a forced recovery.
+        /// The names of its directories that are set aside.
         var oldDirectories: Set<String> = []
         var isFlapping: Bool = false
         var isDestroyed: Bool = false
@@ -56,6 +56,16 @@ final class ManagedHosts {
     /// Nodes whose disks were replaced by older copies, and those of them that have noticed it.
     var restored: Set<Int> = []
     var outdated: Set<Int> = []
+    /// The nodes that took part in a history which their group has lost.
+    var forked: Set<Int> = []
+    /// The applied index of those that have the only copy of some writes, until the operator deletes it.
+    var lostWrites: [Int: LogIndex] = [:]
+    /// The new directory names of those that have noticed it.
+    var diverged: [Int: String] = [:]
+    /// Nodes whose hosts are destroyed.
+    var destroyed: Set<Int> = []
+    /// When the operator first saw each problem, or last acted on it.
+    var problemsSince: [String: UInt64] = [:]
     var vanishedBackups: Set<UInt64> = []
     /// The orchestrator waits until then.
     var restoringUntil: UInt64 = 0

@@ -31,6 +31,7 @@ extension World {
         }
         let health = ClusterHealth(observation, earlier: managed.health)
         managed.health = health
+        try followRemedies(of: health)
         for gid in health.groups.map(\.gid) where health.isHealthy {
             let running = try committedMembership(of: gid).voters.count {
                 nodes[groups[gid].nodes[Int($0.rawValue)]].isUp

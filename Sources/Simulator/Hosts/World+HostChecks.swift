@@ -28,7 +28,7 @@ extension World {
             // A learner that is promoted while the planner abandons it never counts.
             let reached = min(voters, managed.registry[group: gid]?.replicas.count { $0.state == .member } ?? 0)
             if reached >= wanted { managed.regrowing.remove(gid) }
-            let floor = options.grows ? min(wanted, max(managed.votersMin[gid] ?? 0, reached)) : wanted
+            let floor = options.grows || pairsFaults ? min(wanted, max(managed.votersMin[gid] ?? 0, reached)) : wanted
             managed.votersMin[gid] = floor
             if voters < floor, !managed.regrowing.contains(gid) {
                 try violate("group \(gid) has shrunk to \(voters) voters")
@@ -38,6 +38,7 @@ extension World {
 
     func checkDeletion(of node: Int) throws {
         note(node, "is deleted")
+        try checkIsNotOnlyCopy(node)
         let gid = nodes[node].group
         if expectedGroups.contains(gid), try committedMembership(of: gid).isVoter(nodes[node].id) {
             try violate("the directory of the voter \(nodes[node].name) is deleted")
@@ -47,7 +48,9 @@ extension World {
     /// Every group has one replica in each zone, on hosts that run, and the hosts of a zone share its load.
     mutating func checkPlacement() throws {
         guard isManaged else { return }
+        try checkLossIsReported()
         if options.grows { return try checkGrowthEnded() }
+        if pairsFaults { return try checkFaultPairEnded() }
         if !options.recoversHost { try checkBackupsResumed() }
         if let activity = managed.activities.first {
             try violate("placement has not finished: \(activity.subject): \(activity.text)")

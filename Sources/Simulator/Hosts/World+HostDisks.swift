@@ -21,7 +21,7 @@ extension World {
 
     /// Three fifths of the runs, for every number of hosts and every cluster version.
     var modelsHostDisks: Bool {
-        options.seed % 5 >= 2 && !options.wipesReadyHosts && !options.grows || options.stallsVoter
+        options.seed % 5 >= 2 && !options.wipesReadyHosts && !options.grows && !pairsFaults || options.stallsVoter
     }
 
     private var largeHostTime: UInt64 { options.faultyTime + options.healingTime / 3 }

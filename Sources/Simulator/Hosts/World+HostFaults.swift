@@ -50,6 +50,7 @@ extension World {
 
     mutating func destroy(_ machine: ManagedHosts.Machine) throws {
         machine.isDestroyed = true
+        managed.destroyed.formUnion(managed.registry.replicas(on: machine.report.id).map(node(of:)))
         try cutPower(of: machine, for: 0)
     }
 

@@ -86,7 +86,7 @@ extension World {
         }
     }
 
-    private mutating func resetCheckers(to earlier: World) {
+    mutating func resetCheckers(to earlier: World) {
         let lostWrites = model.writes(missingFrom: earlier.model)
         (model, maps, holds, expiries) = (earlier.model, earlier.maps, earlier.holds, earlier.expiries)
         (served, moved, frozen, frozenValues) = (earlier.served, earlier.moved, earlier.frozen, earlier.frozenValues)

@@ -14,7 +14,7 @@ extension World {
 
     mutating func startHosts() throws {
         if let violation = InitSimulation.run(seed: options.seed) { try violate(violation) }
-        if !options.recoversHost, !options.grows { try scheduleBackups() }
+        if !options.recoversHost, !options.grows, !pairsFaults { try scheduleBackups() }
         managed.registry.settings.replaceAfterSeconds = 2
         managed.registry.nextGroupID = 1
         for number in 0..<options.hosts { _ = managed.registry.admit(addHost(zone: "z\(number % 3)").report) }
@@ -25,6 +25,7 @@ extension World {
         administrator.isJoined = true
         queue.schedule(.hosts { try $0.superviseHosts() }, at: 1)
         if options.grows { return }
+        if pairsFaults { return scheduleFaultPair() }
         if options.recoversHost { return scheduleHostLoss() }
         queue.schedule(
             .hosts { try $0.options.wipesReadyHosts ? $0.replaceNextHost() : $0.injectHostFault() }, at: 3_000)
@@ -83,6 +84,7 @@ extension World {
         }
         try checkGroupSizes()
         try checkSetAsideDirectories()
+        try checkLostWritesAreKept()
     }
 
     private mutating func supervise(_ machine: ManagedHosts.Machine) throws -> HostReport {

@@ -44,6 +44,8 @@ extension World {
         settings.windowBytes = settings.batchBytes * Int(pick([1, 3, 8]))
         settings.pollInterval = Self.consistencyInterval
         settings.checkInterval = options.scenario == nil ? pick([500, 1_000, 2_000]) : 0
+        // In production, a background check rarely comes between two faults.
+        if pairsFaults { settings.checkInterval = 0 }
         if chance(30) { settings.checkRangeBytes = 4_096 }
         return settings
     }

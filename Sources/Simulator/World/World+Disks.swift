@@ -18,7 +18,8 @@ extension World {
     /// majority of disks loses data in any system.
     func canLoseDisk(_ node: Int) -> Bool {
         let group = groups[nodes[node].group]
-        guard !options.wipesReadyHosts, !returnsToOneReplica, group.ailing == nil, !hasSilentDamage(group.gid),
+        guard !options.wipesReadyHosts, !pairsFaults, !returnsToOneReplica, group.ailing == nil,
+            !hasSilentDamage(group.gid),
             let leader = leader(of: nodes[node].group),
             let membership = nodes[leader].shell?.driver.core.membership
         else { return false }

@@ -103,7 +103,7 @@ extension World {
     private mutating func moveClock(_ node: Int) {
         // A managed group has too few voters to outvote a clock until it is in the shard map.
         if isManaged, expectedGroups.count == 1 || !expectedGroups.contains(nodes[node].group) { return }
-        if managed.regrowing.contains(nodes[node].group) || options.grows { return }
+        if managed.regrowing.contains(nodes[node].group) || options.grows || pairsFaults { return }
         let isOnlyOne = groups[nodes[node].group].founders == 1 && !isManaged
         let offsets =
             isOnlyOne

@@ -72,6 +72,14 @@ extension World.Options: RunOptions {
             (hosts, grows, faultyTime, healingTime) = (1, true, 30_000, 55_000)
             return true
         }
+        if scenario == "fault-pairs" {
+            faultPair = PairedFault.pair(for: seed)
+            // Raft does not tolerate an old disk copy, so the checkers can follow only a fork that the scenario controls.
+            let forks = faultPair.contains(.oldDiskCopy)
+            hosts = forks ? 3 : 3 + Int(seed / 10 % 3)
+            (faultyTime, healingTime) = (forks || seed / 10 % 2 == 0 ? 1_000 : 15_000, 45_000)
+            return true
+        }
         if scenario == "host-recovery" {
             (hosts, recoversHost, faultyTime, healingTime) = (3, true, 30_000, 40_000)
             return true

@@ -25,6 +25,7 @@ extension World {
         let refusals = try shell.round(now: now, wall: wall(node), tickInterval: knobs.tickInterval) { effects in
             try carryOut(effects, shell, node)
         }
+        if shell.driver.core.contradictsLeader { return try setAsideDivergedCopy(node) }
         if shell.driver.core.hasLostEntries { return try stopOutdatedCopy(node) }
         report.copyPauses = max(report.copyPauses, nodes[node].process?.pacer.pauseCount ?? 0)
         report.heldProposals += max(0, shell.held.count - held)

@@ -95,6 +95,10 @@ extension World {
         package var groupsDissolved: Int = 0
         package var compactions: Int = 0
         package var hostsMoved: Int = 0
+        package var faultPairs: Int = 0
+        package var forks: Int = 0
+        package var divergedCopies: Int = 0
+        package var disputesInterrupted: Int = 0
 
         /// Counts another run in.
         public mutating func add(_ other: Report) {
@@ -163,6 +167,10 @@ extension World {
             groupsDissolved += other.groupsDissolved
             compactions += other.compactions
             hostsMoved += other.hostsMoved
+            faultPairs += other.faultPairs
+            forks += other.forks
+            divergedCopies += other.divergedCopies
+            disputesInterrupted += other.disputesInterrupted
         }
 
         public var summary: String {
@@ -191,10 +199,13 @@ extension World {
             let backups =
                 ", \(cuts) consistent backups (\(cutsRefused) confirmations refused, \(cutsFailed) without a cut), "
                 + "\(backupsLost) backups lost, \(backupsReadBack) read back"
+            let pairs =
+                ", \(faultPairs) fault pairs, \(forks) forks, \(divergedCopies) copies set aside, "
+                + "\(disputesInterrupted) disputes interrupted"
             return cluster + ", " + clients + (cuts + cutsFailed > 0 ? backups : "")
                 + (rollbacks + finalizedUnderFaults > 0 ? upgrades : "")
                 + (blockingPops > 0 ? ", \(blockingPops) blocking pops" : "") + redis.summary
-                + (hostsLost + zonesLost + replicasDeleted > 0 ? hosts : "")
+                + (hostsLost + zonesLost + replicasDeleted > 0 ? hosts : "") + (faultPairs > 0 ? pairs : "")
         }
     }
 }

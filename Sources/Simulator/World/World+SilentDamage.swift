@@ -13,14 +13,17 @@ struct SilentDamage {
     static let key: [UInt8] = [0x0F]
 
     var victim: Int?
+    var shard: ShardID?
     /// Nodes that got the row with a snapshot.
     var recipients: Set<Int> = []
     /// Nodes that have had a detectable bit flip.
     var flipped: Set<Int> = []
     /// When the operator last chose a copy.
     var trustedAt: UInt64 = 0
+    /// The operator has chosen a damaged copy, so all replicas may get the row.
+    var isAccepted: Bool = false
 
-    func affects(_ node: Int) -> Bool { node == victim || recipients.contains(node) }
+    func affects(_ node: Int) -> Bool { isAccepted || node == victim || recipients.contains(node) }
 }
 
 /// The fault, and the invariants of "one damaged replica never costs data". `checkConvergence` checks the repair.
@@ -71,6 +74,11 @@ extension World {
             faults < options.faultsMax,
             let shell = nodes[node].shell, chance(shell.driver.core.isLeader ? 10 : 2), canLoseDisk(node)
         else { return }
+        try damageSilently(node)
+    }
+
+    mutating func damageSilently(_ node: Int) throws {
+        guard let shell = nodes[node].shell else { return }
         let view: any ReadSnapshot = try nodes[node].disk.observed()
         defer { view.close() }
         let reader: GroupReader = GroupReader(shell.layout, in: view)
@@ -81,12 +89,25 @@ extension World {
         var batch: WriteBatch = WriteBatch()
         batch.put(family, key: SilentDamage.key, value: [])
         try shell.engine.write(batch, durability: .synced)
-        silentDamage.victim = node
+        (silentDamage.victim, silentDamage.shard) = (node, shard)
         report.silentlyDamaged += 1
         note(node, "shard \(shard) is silently damaged")
     }
 
     func hasSilentDamage(_ gid: GroupID) -> Bool { silentDamage.victim.map { nodes[$0].group == gid } ?? false }
+
+    func holdsDamage(_ node: Int) throws -> Bool { try hasDamagedRow(node) == true }
+    func hasIntactCopy(_ node: Int) throws -> Bool { try hasDamagedRow(node) == false }
+
+    /// `nil` if the node has no copy of the shard.
+    private func hasDamagedRow(_ node: Int) throws -> Bool? {
+        guard let shard = silentDamage.shard, nodes[node].group != .controller, let layout = nodes[node].layout else {
+            return nil
+        }
+        let view = try nodes[node].disk.observed()
+        defer { view.close() }
+        return try GroupReader(layout, in: view).family(shard).map { try view.get($0, key: SilentDamage.key) != nil }
+    }
 
     /// The hashes that a shard would have without the damage.
     func undamagedHashes(_ shard: ShardID, _ reader: GroupReader, in view: any ReadView) throws -> ShardHashes {
@@ -105,9 +126,11 @@ extension World {
         let view = try nodes[node].disk.observed()
         let isDamaged = try families.contains { try view.get($0, key: SilentDamage.key) != nil }
         view.close()
-        guard isDamaged else { return }
+        guard isDamaged, !silentDamage.isAccepted else { return }
         silentDamage.recipients.insert(node)
-        let members: [Int] = groups[nodes[node].group].nodes.filter { nodes[$0].layout != nil && !isRetired($0) }
+        let members: [Int] = groups[nodes[node].group].nodes.filter {
+            hasDirectory($0) && (pairsFaults || !isRetired($0))
+        }
         guard members.allSatisfy(silentDamage.affects) else { return }
         note(node, "the last independent copy is replaced; the silent damage is withdrawn")
         report.undetectable = 1
@@ -122,15 +145,20 @@ extension World {
         }
     }
 
-    /// The operator resolves a dispute in favour of an undamaged replica.
+    /// The operator of hand-run nodes resolves a dispute in favour of an undamaged replica.
     private mutating func resolveDispute(on node: Int) {
-        guard hasSilentDamage(nodes[node].group), !silentDamage.affects(node),
+        guard !isManaged, hasSilentDamage(nodes[node].group), !silentDamage.affects(node),
             now > silentDamage.trustedAt + 500,
             groups[nodes[node].group].nodes.contains(where: hasDispute), let process = nodes[node].process
         else { return }
         // A replica that needs a snapshot cannot run the check. The operator picks one only during the faults.
         let firstIndex = leader(of: nodes[node].group).flatMap { nodes[$0].shell?.driver.core.firstIndex } ?? 0
         if isHealed, process.raft.shell.driver.core.lastPosition.index + 1 < firstIndex { return }
+        trustCopy(on: node)
+    }
+
+    mutating func trustCopy(on node: Int) {
+        guard let process = nodes[node].process else { return }
         silentDamage.trustedAt = now
         note(node, "is trusted by the operator")
         process.scheduler.spawn { _ = try await process.moves?.source.comparer.check(trustsOwnCopy: true) }
@@ -138,7 +166,8 @@ extension World {
 
     /// Damage reaches no other group, and no replica that counts towards a majority.
     func checkContainment(on node: Int, _ marks: ReplicaMarks) throws {
-        guard let victim = silentDamage.victim, node != victim, let layout = nodes[node].layout,
+        guard let victim = silentDamage.victim, node != victim, !silentDamage.isAccepted,
+            let layout = nodes[node].layout,
             marks.unverifiedAt == nil || !hasSilentDamage(nodes[node].group)
         else { return }
         let view: any ReadSnapshot = try nodes[node].disk.observed()

@@ -34,6 +34,8 @@ public struct World {
         /// The cluster starts with one host, and shards and disks have sizes.
         var grows: Bool = false
         var wipesReadyHosts: Bool = false
+        /// Empty, or the two faults of managed hosts. No other fault destroys data.
+        var faultPair: [PairedFault] = []
         /// Adds consistent backups, and checks of the schedule's target. No fault or operator discards data.
         var takesCuts: Bool = false
         /// All managed hosts but one are lost, and that one is recovered by force.
