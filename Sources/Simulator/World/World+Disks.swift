@@ -51,6 +51,11 @@ extension World {
     mutating func noticeDamage(_ node: Int, _ error: EngineError) throws {
         // A host with an outdated registry restarts a damaged replica that its group has replaced.
         if case .corruption = error, isRetired(node), nodes[node].disk.isDamaged { return }
+        if case .corruption = error, nodes[node].mendedInLife == nodes[node].life, !nodes[node].disk.isDamaged {
+            note(node, "\(error), in a snapshot from before the row was overwritten")
+            nodes[node].process?.integrity.suspect()
+            return
+        }
         guard case .corruption = error, let ailing = groups[nodes[node].group].ailing, ailing.node == node,
             !ailing.isLost
         else { try violate("\(nodes[node].name) can't go on with what is committed: \(error)") }
@@ -109,12 +114,14 @@ extension World {
             guard nodes[node].isUp, !nodes[node].disk.isDamaged, try marks(node).quarantined.isEmpty else { return }
             // A power failure would bring overwritten rows back.
             try nodes[node].engine.sync()
+            nodes[node].mendedInLife = nodes[node].life
             return groups[group].ailing = nil
         }
         guard ailing.isLost else {
             guard ailing.isNoticed || isHealed || chance(20) else { return }
             if nodes[node].disk.isDamaged || !nodes[node].isUp { return try loseDisk(node) }
             // What was written anew is whole.
+            nodes[node].mendedInLife = nodes[node].life
             return groups[group].ailing = nil
         }
         guard let leader = leader(of: group), let membership = nodes[leader].shell?.driver.core.membership else {

@@ -154,6 +154,7 @@ public struct World {
     /// Every move that a map has had.
     var moved: Set<ShardEpoch> = []
     var isHealed = false
+    var verificationWait: VerificationWait = VerificationWait()
     /// The operator has seen the newest version active on the controller.
     var isFinalized: Bool = false
     /// A slow run needs its second healing period for a Redis reply.
@@ -273,7 +274,10 @@ public struct World {
                 // At that pace a follower gains nothing on its leader before the clients have stopped.
                 guard now == options.faultyTime + options.healingTime,
                     watches.isCatchingUp || knobs.isSlow && (awaitsReply || isAnybodyBehind)
-                else { break }
+                else {
+                    if try postponeEndForVerification() { continue }
+                    break
+                }
                 queue.schedule(.end, at: now + options.healingTime)
                 continue
             }
