@@ -1,3 +1,4 @@
+internal import Engines
 internal import FlotillaSharding
 package import Keyspace
 internal import RaftLog
@@ -68,6 +69,16 @@ extension RequestPipeline {
         case .busy(let why): KvError(.busy, why, retryAfterMilliseconds: 50)
         case .noSpace(let size): error(lacking: size)
         case .invalid(let why): KvError(.invalidArgument, why)
+        case .unreadable(let damage): error(reading: damage)
         }
+    }
+
+    private func error(reading damage: EngineError) -> KvError {
+        // The replica logs the damage, and starts a consistency check.
+        _ = group?.unreadable(damage)
+        // With this code, clients do not retry, and gateways resend the other commands of a merged batch.
+        return KvError(
+            .invalidArgument,
+            "\(damage); the group has no other replica, so overwrite the key with a plain put, or restore a backup")
     }
 }

@@ -13,6 +13,7 @@ from checks import check
 from consistency_checks import filled_cluster, require_healed, status
 from dashboard_checks import Dashboard
 from harness import require, wait_for
+from managed_cluster import one_host
 from rpc import status_pb2
 
 
@@ -88,6 +89,34 @@ def repair_of_damage_that_a_read_finds(engine):
         node.start()
         wait_for("a report", lambda: any(row.get("unreadable") for row in status(node).get("shards", [])), 20)
         require_repair(node, value)
+
+
+@check(engines=["rocksdb"])
+def damaged_block_of_the_only_replica_fails_only_its_keys(engine):
+    with one_host(engine, shards=1).up() as cluster:
+        def run(command, keys, *arguments):
+            pipeline = redis.Redis("127.0.0.1", cluster.host.resp_port).pipeline(transaction=False)
+            for key in keys:
+                pipeline.execute_command(command, key, *(arguments or [secrets.token_hex(100)]))
+            replies = zip(keys, pipeline.execute(raise_on_error=False), strict=True)
+            return {key: str(reply) for key, reply in replies if isinstance(reply, Exception)}
+
+        old = [f"old{number}" for number in range(2000)]
+        require(not run("SET", old) and not run("HSET", ["hash"], "field", "value"), "a write has failed")
+        cluster.run("group", "compact", "--gid", "100", "--force")
+        table = max(Path(cluster.host.stop()[1], "engine").glob("*.sst"), key=lambda path: path.stat().st_size)
+        with table.open("r+b") as file:
+            file.seek(table.stat().st_size // 2)
+            file.write(b"damage")
+        cluster.host.start()
+        wait_for("the replica", lambda: cluster.run("kv", "put", "first", "value"))
+        replica = cluster.host.replica(100).pid
+        failed = run("SET", [f"other{number}" for number in range(2000)])
+        require(not failed, f"{len(failed)} other keys have failed: {set(failed.values())}")
+        failed = run("APPEND", old, "+")
+        require(0 < len(failed) < 50 and all("damaged data" in text for text in failed.values()), set(failed.values()))
+        require(not run("SET", failed) and not run("APPEND", failed, "+"), "the damaged keys cannot be overwritten")
+        require(cluster.host.replica(100).pid == replica, "the replica has stopped")
 
 
 @check(engines=["sqlite"])

@@ -14,6 +14,8 @@ import Testing
         bench = try MachineBench.group(shards: 64)
         try bench.run(.activateVersion(activationOfVersion3))
         _ = try bench.write("bad", .put(value: bytes("v")))
+        // Completes the key sample, whose scan would reach the damage too.
+        try bench.run(.passTime)
         bench.engine.damage(try #require(bench.storage.families.values.first), key: KeyRows.userKey(bytes("bad")))
         storage = bench.storage
     }
@@ -77,7 +79,51 @@ import Testing
         #expect(try bench.get("other", shards: 64) == "+" && bench.reader.applied() == storage.applied)
     }
 
-    @Test mutating func aGroupOfOneStops() {
-        #expect(throws: EngineError.self) { try execute([append("bad")]) }
+    private func entry(_ command: any KeyCommand) -> (Entry.Kind, [UInt8]) {
+        (.command, GroupCommand.execute(CommandBatch(Transaction([command])), nil).proposal)
+    }
+
+    private func put(_ key: String, _ lifetime: KeyLifetime = .endless) -> (Entry.Kind, [UInt8]) {
+        entry(KeyStep(bytes(key), .set(value: bytes("new"), lifetime)))
+    }
+
+    /// The collection makes the put filter scan the shard's records.
+    @Test(arguments: [false, true]) mutating func putsOfOtherKeysSucceed(hasPeer: Bool) throws {
+        let start = (hasPeer ? [addMember(2)] : []) + [entry(try typed("hset {bad}hash field value"))]
+        let outcomes = try execute(start, (0..<1_000).map { put("{bad}\($0)") }, [put("{bad}hash")])
+        #expect(outcomes.allSatisfy { $0.completion.waitsFor == nil && $0.abandoned.isEmpty })
+        #expect(try bench.get("{bad}999", shards: 64) == "new")
+        // The put has read the record that it replaced, so the elements will be deleted.
+        #expect(try bench.reader.isDue(Slot.shard(of: bytes("bad"), shardCount: 64), clock: nil))
+    }
+
+    @Test mutating func aGroupOfOneRefusesOnlyTheDamagedKey() throws {
+        let replies = try execute([append("{bad}1"), append("bad"), append("{bad}1")])[0].replies.map(\.reply)
+        #expect(replies.map { if case .refused(.unreadable) = $0 { true } else { false } } == [false, true, false])
+        // The refusal is durable, so a replay cannot execute the write.
+        try bench.restart()
+        #expect(try bench.get("{bad}1", shards: 64) == "++" && bench.storage.applied == storage.applied)
+    }
+
+    @Test mutating func aGroupOfOneOverwritesTheDamagedKey() throws {
+        _ = try execute([entry(try typed("hset {bad}hash field value")), put("bad")])
+        #expect(try bench.get("bad", shards: 64) == "new")
+    }
+
+    @Test mutating func aGroupOfOneEndsAnUnreadableKeySample() throws {
+        _ = try execute([put("other")])
+        let family = try #require(try bench.reader.unsampledFamilies().first)
+        bench.engine.damage(family, key: KeyRows.userKey(bytes("other")))
+        _ = try execute([(.command, GroupCommand.passTime.proposal)])
+        #expect(try bench.reader.unsampledFamilies().isEmpty)
+    }
+
+    @Test mutating func aGroupOfOneExpiresOtherKeys() throws {
+        _ = try execute([put("{bad}1", .lasts(10)), put("{bad}2", .lasts(20))])
+        let family = try #require(storage.families.values.first)
+        bench.engine.damage(family, key: KeyRows.userKey(bytes("{bad}1")))
+        bench.now += 1_000
+        _ = try execute([(.command, GroupCommand.passTime.proposal)])
+        #expect(try bench.engine.snapshot().get(family, key: KeyRows.userKey(bytes("{bad}2"))) == nil)
     }
 }

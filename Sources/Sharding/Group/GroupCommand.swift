@@ -331,6 +331,8 @@ public enum KeyRefusal: Error, Sendable, Equatable {
     case invalid(String)
     /// The write would exceed the allowance of its entry.
     case noSpace(WriteSize)
+    /// The group's only replica cannot read a row that the write needs.
+    case unreadable(EngineError)
 }
 
 /// What the group's log answers.

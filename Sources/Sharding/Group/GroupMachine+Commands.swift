@@ -55,15 +55,19 @@ extension GroupMachine {
         }
         var transaction: Transaction = logged
         if plant == .ignoresGuards { transaction = Transaction(logged.commands, isAllOrNothing: logged.isAllOrNothing) }
-        if version.supports(.absenceGuards), try !stayedAbsent(transaction.guards, at: place, context) {
-            return .success(CommandOutcome([], time: place.now, isCarriedOut: false))
-        }
-        if version.supports(.timeBounds) {
-            transaction = (timeBounds ?? TimeBounds(exactly: groupTime(in: context))).adjust(transaction, at: place.now)
-        }
-        switch try AppliedRows.execute(
-            transaction, rules: version, collectsEvents: !notifications.flags.isEmpty, at: place, context)
-        {
+        let result: Result<Execution, KeyRefusal>
+        do {
+            if version.supports(.absenceGuards), try !stayedAbsent(transaction.guards, at: place, context) {
+                return .success(CommandOutcome([], time: place.now, isCarriedOut: false))
+            }
+            if version.supports(.timeBounds) {
+                let bounds = timeBounds ?? TimeBounds(exactly: groupTime(in: context))
+                transaction = bounds.adjust(transaction, at: place.now)
+            }
+            result = try AppliedRows.execute(
+                transaction, rules: version, collectsEvents: !notifications.flags.isEmpty, at: place, context)
+        } catch { return .failure(try context.refusal(after: error)) }
+        switch result {
         case .failure(let refusal): return .failure(refusal)
         case .success(let execution):
             if let refusal = expansion.charge(execution, of: logged) { return .failure(refusal) }

@@ -58,10 +58,10 @@ extension GroupMachine {
     ) throws(EngineError) -> Result<KeyReply, KeyRefusal> {
         if let refusal = Self.refusal(ofValue: value) { return .failure(refusal) }
         let (shard, family) = (place.shard, place.family)
-        let isNew = try notifications.flags.contains(.newKey) ? !isLive(Array(key), at: place, context) : false
-        if try mayReplaceOtherRows(key, at: place, context) {
+        let isNew = try notifications.flags.contains(.newKey) ? !isLive(Array(key), at: place, &context) : false
+        if mayReplaceOtherRows(key, at: place, context) {
             let key = Array(key)
-            let stored: [UInt8]? = try context.get(family, KeyRows.userKey(key))
+            let stored: [UInt8]? = try context.getUnlessLost(family, KeyRows.userKey(key))
             let before = stored.flatMap(KeyRows.end(ofRecord:))
             if let before, before <= place.now {
                 try recordChange(.expire, of: key, in: shard, at: place.index, &context)
@@ -84,17 +84,23 @@ extension GroupMachine {
     }
 
     /// A record with a TTL or with elements has further rows, which a put must remove.
-    private mutating func mayReplaceOtherRows(_ key: Borrowed, at place: Place, _ context: ApplyContext)
-        throws(EngineError) -> Bool
-    {
-        let hasCollections = try mayHoldCollections(place.shard, place.family, in: context)
-        if !hasCollections, try !mayEnd(place.shard, place.family, in: context) { return false }
-        return try overwrites.needsRead(UnsafeRawBufferPointer(key), at: place, hasCollections: hasCollections, context)
+    ///
+    /// Only caches answer this, and `true` is always right. So their read errors never fail a put.
+    private mutating func mayReplaceOtherRows(_ key: Borrowed, at place: Place, _ context: ApplyContext) -> Bool {
+        do {
+            let hasCollections = try mayHoldCollections(place.shard, place.family, in: context)
+            if !hasCollections, try !mayEnd(place.shard, place.family, in: context) { return false }
+            return try overwrites.needsRead(
+                UnsafeRawBufferPointer(key), at: place, hasCollections: hasCollections, context)
+        } catch {
+            overwrites.giveUp(on: place.shard)
+            return true
+        }
     }
 
-    private func isLive(_ key: [UInt8], at place: Place, _ context: ApplyContext) throws(EngineError) -> Bool {
-        try context.get(place.family, KeyRows.userKey(key)).map { KeyRows.end(ofRecord: $0) ?? .max > place.now }
-            ?? false
+    private func isLive(_ key: [UInt8], at place: Place, _ context: inout ApplyContext) throws(EngineError) -> Bool {
+        let stored: [UInt8]? = try context.getUnlessLost(place.family, KeyRows.userKey(key))
+        return stored.map { KeyRows.end(ofRecord: $0) ?? .max > place.now } ?? false
     }
 
     mutating func put(
@@ -245,7 +251,8 @@ extension GroupMachine {
             let key = KeyRows.userKey(Array(row.dropFirst(9)))
             try setRow(shard, family, row, nil, at: index, in: &context)
             // The key's own row has the last word on when it ends.
-            guard let record = try context.get(family, key), let end = KeyRows.end(ofRecord: record), end <= now
+            guard let record = try context.getUnlessLost(family, key), let end = KeyRows.end(ofRecord: record),
+                end <= now
             else {
                 continue
             }

@@ -10,16 +10,19 @@ extension GroupMachine {
         var (garbage, history) = (RowBudget.garbage, RowBudget.garbage)
         let served = shards.keys.filter { shards[$0]?.state == .serving }.sorted()
         restartShardClocks(in: context)
-        try trimPadding(in: served, at: index, &context)
+        do { try trimPadding(in: served, at: index, &context) } catch { try context.acceptLoss(error) }
         try backfillSample(in: served, at: index, &context)
         // The first shard rotates, so that none takes the whole budget every time.
         let first = served.isEmpty ? 0 : Int(index % UInt64(served.count))
         for shard in served[first...] + served[..<first] {
             let now = time(of: shard, in: context)
-            try evictExpired(shard, now: now, at: index, in: &context)
-            try removeEnded(shard, now: now, within: &expiry, at: index, in: &context)
-            try removeGarbage(shard, within: &garbage, at: index, &context)
-            try countRanks(shard, within: &garbage, at: index, &context)
+            // These steps leave valid rows wherever they stop.
+            do {
+                try evictExpired(shard, now: now, at: index, in: &context)
+                try removeEnded(shard, now: now, within: &expiry, at: index, in: &context)
+                try removeGarbage(shard, within: &garbage, at: index, &context)
+                try countRanks(shard, within: &garbage, at: index, &context)
+            } catch { try context.acceptLoss(error) }
             try maintainHistory(of: shard, within: &history, at: index, &context)
         }
     }

@@ -148,8 +148,14 @@ public struct GroupMachine: StateMachine {
         case .passTime:
             try maintain(at: entry.index, &context)
             return .stepped
-        case .closeSession(let shard, let token): return try closeSession(shard, token, at: entry.index, in: &context)
-        case .clear(let shard, let key): return try clear(shard, after: key, at: entry.index, in: &context)
+        case .closeSession(let shard, let token):
+            do { return try closeSession(shard, token, at: entry.index, in: &context) } catch {
+                return .refused(try context.refusal(after: error))
+            }
+        case .clear(let shard, let key):
+            do { return try clear(shard, after: key, at: entry.index, in: &context) } catch {
+                return .refused(try context.refusal(after: error))
+            }
         case .adopt(let shard, let count):
             return try takeOver(shard.shard, at: entry.index, in: &context) {
                 $0.adopt(shard, shardCount: count, in: &$1)
@@ -352,10 +358,12 @@ public struct GroupMachine: StateMachine {
         let (shard, index) = (target.shard, target.index)
         let sessionKey = SessionKey(shard: shard, token: token)
         let (place, isNew): (Sessions.Index, Bool)
-        switch try session(sessionKey, stamp, now: target.now, family: target.family, at: index, in: &context) {
-        case .success(let found): (place, isNew) = found
-        case .failure(let refusal): return .failure(refusal)
-        }
+        do {
+            switch try session(sessionKey, stamp, now: target.now, family: target.family, at: index, in: &context) {
+            case .success(let found): (place, isNew) = found
+            case .failure(let refusal): return .failure(refusal)
+            }
+        } catch { return .failure(try context.refusal(after: error)) }
         // The row is changed where it lies: with many writes under way a copy costs more than all the rest.
         var isChanged = isNew
         let spilled: [UInt64] = sessions.values[place].spilled
@@ -508,7 +516,10 @@ public struct GroupMachine: StateMachine {
             let end = sessions[key]?.end ?? entry.end
             invariant(end <= now || plant != nil, "a session of shard \(shard) ends at \(end), and log time is \(now)")
             try setRow(shard, family, SessionEndRow.key(entry.end, entry.token), nil, at: index, in: &context)
-            try removeResults(of: try row(key, family: family, in: context), token, shard, family, at: index, &context)
+            do {
+                let stored = try row(key, family: family, in: context)
+                try removeResults(of: stored, token, shard, family, at: index, &context)
+            } catch { try context.acceptLoss(error) }
             // A row that no batch has written yet goes as one that was written: a copy may have it from another replica.
             try flush(key, in: &context)
             try setRow(shard, family, [ShardRows.session] + entry.token, nil, at: index, in: &context)

@@ -36,12 +36,12 @@ extension GroupMachine {
         _ context: inout ApplyContext
     ) throws(EngineError) {
         guard version.supports(.keySamples), KeySample.includes(key) else { return }
-        let before: KeySample = KeySample(row: try context.get(family, [KeyRows.sample]))
+        let before: KeySample = KeySample(row: try context.getUnlessLost(family, [KeyRows.sample]))
         var sample: KeySample = before
-        if !sample.frontier.isEmpty { try Self.backfill(&sample, in: family, context) }
+        if !sample.frontier.isEmpty { try Self.backfill(&sample, in: family, &context) }
         let row: [UInt8] = KeyRows.userKey(Array(key))
         if sample.frontier.isEmpty || row.lexicographicallyPrecedes(sample.frontier),
-            try (context.get(family, row) != nil) != exists
+            try (context.getUnlessLost(family, row) != nil) != exists
         {
             sample.count = exists ? sample.count + 1 : max(sample.count, 1) - 1
         }
@@ -55,19 +55,25 @@ extension GroupMachine {
         guard version.supports(.keySamples) else { return }
         for shard in served {
             guard let family = context.families[ShardRecord.family(shard)] else { continue }
-            var sample: KeySample = KeySample(row: try context.get(family, [KeyRows.sample]))
+            var sample: KeySample = KeySample(row: try context.getUnlessLost(family, [KeyRows.sample]))
             guard !sample.frontier.isEmpty else { continue }
-            try Self.backfill(&sample, in: family, context)
+            try Self.backfill(&sample, in: family, &context)
             return try setRow(shard, family, [KeyRows.sample], sample.row, at: index, in: &context)
         }
     }
 
-    private static func backfill(_ sample: inout KeySample, in family: FamilyID, _ context: ApplyContext)
+    private static func backfill(_ sample: inout KeySample, in family: FamilyID, _ context: inout ApplyContext)
         throws(EngineError)
     {
         var budget: RowBudget = KeySample.backfill
-        let rows: [[UInt8]] = try keys(
-            from: sample.frontier, to: [KeyRows.user + 1], in: family, within: &budget, context)
+        let rows: [[UInt8]]
+        do {
+            rows = try keys(from: sample.frontier, to: [KeyRows.user + 1], in: family, within: &budget, context)
+        } catch {
+            try context.acceptLoss(error)
+            // The estimate leaves out the remaining keys, because another attempt would fail too.
+            return sample.frontier = []
+        }
         sample.count += UInt64(rows.count { $0.dropFirst().withUnsafeBytes(KeySample.includes) })
         sample.frontier = budget.isSpent ? rows[rows.count - 1] + [0] : []
     }

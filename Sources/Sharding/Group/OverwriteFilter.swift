@@ -12,6 +12,8 @@ package struct OverwriteFilter: Sendable {
         /// The scan continues at this row.
         case scanning([UInt8])
         case complete
+        /// A read has failed, so every put of the shard reads its own record.
+        case unreadable
     }
 
     /// The rows that each put allows to be scanned. They cost about as much as the read that it still needs.
@@ -41,13 +43,19 @@ package struct OverwriteFilter: Sendable {
 
     mutating func forget(_ shard: ShardID) { coverage[shard] = nil }
 
+    mutating func giveUp(on shard: ShardID) { coverage[shard] = .unreadable }
+
     /// Whether a put of the key must read its record.
     ///
     /// - Parameter hasCollections: without any, the expiry index lists all keys of interest.
     mutating func needsRead(
         _ key: UnsafeRawBufferPointer, at place: GroupMachine.Place, hasCollections: Bool, _ context: ApplyContext
     ) throws(EngineError) -> Bool {
-        if case .complete? = coverage[place.shard] { return hashes.contains(crc32c(key)) }
+        switch coverage[place.shard] {
+        case .complete: return hashes.contains(crc32c(key))
+        case .unreadable: return true
+        case .scanning, nil: break
+        }
         credit = min(0, credit + Self.rowsPerPut)
         guard credit == 0 else { return true }
         var start = [hasCollections ? KeyRows.user : KeyRows.keyEnd]

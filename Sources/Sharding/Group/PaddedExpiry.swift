@@ -117,7 +117,7 @@ extension GroupMachine {
                 let remaining: Milliseconds = padding.remaining(at: bounds)
                 let expiry: Milliseconds = remaining == 0 ? now : max(now, bounds.latest).addingClamped(remaining)
                 let key: [UInt8] = Array(row.key.dropFirst())
-                let stored: [UInt8]? = try context.get(family, KeyRows.userKey(key))
+                let stored: [UInt8]? = try context.getUnlessLost(family, KeyRows.userKey(key))
                 if var record = stored.map(KeyRecord.init(row:)), record.end == padding.expiry, expiry < padding.expiry
                 {
                     record.end = expiry
