@@ -4,6 +4,7 @@ import json
 import os
 import re
 import shutil
+import signal
 import subprocess
 import tempfile
 from pathlib import Path
@@ -83,6 +84,29 @@ def backup_restore_undoes_a_flushall(engine):
         require(elsewhere in cluster.run("snapshot", "verify", f"{cluster.path}/elsewhere").decode(), "another backup")
         restore(made["location"], "--existing", "overwrite")
         require(line.ask("GET", "other") == b"$old", "the key was not overwritten")
+
+
+@check(["lmdb"], waits=True)
+def backup_outlasts_its_retention_while_a_restore_reads_it(engine):
+    with one_host(engine, mode="proxy").up() as cluster:
+        cluster.put_many([(f"key{number}", "value") for number in range(20)])
+        schedule(cluster, f"{cluster.path}/backups", keep=1)
+        backup = Path(cluster.json("backup", "list")["backups"][0]["location"])
+        words = [PROGRAM, "backup", "restore", str(backup), "--prefix", "old/", "--rate", "5", "-w", "json"]
+        with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                              env=cluster.environment()) as restore:
+            try:
+                wait_for("the first key", lambda: len(cluster.contents()) > 20)
+                restore.send_signal(signal.SIGSTOP)
+                cluster.run("backup", "now")
+                wait_for("the deletion", lambda: re.search("is being read|deleted the", cluster.host.log_text()))
+                require(backup.exists(), "the backup was deleted during its restore")
+                restore.send_signal(signal.SIGCONT)
+                output, error = restore.communicate(timeout=60)
+            finally:
+                restore.kill()
+        require(restore.returncode == 0 and json.loads(output)["restored"] == 20, error)
+        wait_for("the deletion", lambda: not list(backup.parent.glob(f"{backup.name}*")), 30)
 
 
 @check(["lmdb"])

@@ -100,8 +100,8 @@ def use_without_keys(cluster, location):
     require(run("restore", location, "--user", "monitor")[0] != 0, "a user without a role may restore")
 
 
-def interrupt_restore(cluster):
-    """A restore on a host ends with its command."""
+def interrupt_restore(cluster, port):
+    """A restore on a host takes a lease, and ends with its command."""
     def workers():
         command = ["ps", "-ww", "-o", "args=", "--ppid", str(cluster.host.pid)]
         return b"restoreKeys" in subprocess.run(command, capture_output=True, check=False).stdout
@@ -113,6 +113,7 @@ def interrupt_restore(cluster):
                           env=cluster.environment()) as restore:
         try:
             wait_for("the download", lambda: workers() and staged())
+            wait_for("the lease", lambda: ".lease-" in s3_request(port, "GET", "/backups"), 30)
             restore.terminate()
             error = restore.communicate(timeout=30)[1]
         finally:
@@ -142,7 +143,8 @@ def scheduled_backups_to_s3_restore_keys_and_users_onto_more_hosts(engine):
         objects = [part.partition("<")[0] for part in s3_request(bucket.origin, "GET", "/backups").split("<Key>")[1:]]
         require(objects and all(Path(location).name in key for key in objects), objects)
         use_without_keys(old, location)
-        interrupt_restore(old)
+        require(".lease-" not in s3_request(bucket.origin, "GET", "/backups"), "a lease was left")
+        interrupt_restore(old, bucket.origin)
         old.hosts[0].crash()
         for command in (["backup", "list"], ["backup", "verify"], ["snapshot", "verify"], ["snapshot", "inspect"]):
             output = old.run(*command, "s3://backups/a b", env=s3_environment(port) | {"TMPDIR": old.path}).decode()

@@ -76,6 +76,31 @@ struct BackupScheduleTests {
         #expect((0...600).first { timer.next(in: registry, uptime: $0 * 1_000, now: now) != nil } == expected)
     }
 
+    /// The reader renews its lease until it is killed.
+    @Test(arguments: [0, 35, 400] as [UInt64]) func leaseDelaysDeletionUntilItLapses(killedAt: UInt64) throws {
+        var registry = try HostRegistry.withBackups(keep: 1)
+        for _ in 0..<2 { try registry.backUp() }
+        var timer = BackupTimer(host: "a")
+        let deletedAt = (0..<UInt64(590)).first { second in
+            guard case .delete(let run)? = timer.next(in: registry, uptime: second * 1_000, now: 0) else {
+                return false
+            }
+            let files: Set = [BackupLeases.fileName(backup: "t-1", reader: "r", renewal: min(second, killedAt) / 10)]
+            if files.isSubset(of: timer.lapsedLeases(of: run, uptime: second * 1_000)) { return true }
+            timer.postponeDeletion(of: run, for: files, uptime: second * 1_000)
+            return false
+        }
+        #expect((killedAt + 50...killedAt + 70).contains(try #require(deletedAt)))
+    }
+
+    /// Released names must stay recognized.
+    @Test func leaseFilesBelongToOneBackup() {
+        let names = ["t-1", "t-1.verified", "t-1.lease-1-0a1b2c3d-7", "t-1.lease-2-later", "t-12.lease-1-0a1b2c3d-0"]
+        #expect(BackupLeases.fileName(backup: "t-1", reader: "0a1b2c3d", renewal: 7) == names[2])
+        #expect(BackupLeases.files(of: "t-1", among: names) == [names[2], names[3]])
+        #expect(BackupLayout.verified(among: names) == ["t-1"])
+    }
+
     @Test func newestBackupIsChosenByNumberWithinOneCluster() throws {
         let files = ["2026-10.verified", "2099-9.verified", "2026-11", "notes.verified"]
         #expect(BackupLayout.verified(among: files) == ["2099-9", "2026-10"])

@@ -38,6 +38,8 @@ package struct RestoreOptions: ParsableArguments {
 
     /// - Parameter connect: makes the way to the cluster whose controllers have these addresses.
     package func run(_ connect: ([String]) throws -> any KeyDestination) async throws {
+        let lease = ReaderLease.takeOrWarn(on: from)
+        defer { lease?.end() }
         let archive = try LocalArchive(from, acceptsTarget: false)
         defer { withExtendedLifetime(archive) {} }
         if let out = new.out { return try new.run(from: archive.path, to: out) }

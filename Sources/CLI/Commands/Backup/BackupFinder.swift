@@ -141,6 +141,9 @@ struct BackupFinder {
     /// Reads the backup from its target, and records the result in the schedule.
     func verify(_ found: Found) async throws -> BackupVerdict {
         let location = found.backup.location
+        // A host takes its own lease. Without one, the worst outcome is a report of missing files.
+        let lease = found.host == nil ? try? ReaderLease.take(on: location.description) : nil
+        defer { lease?.end() }
         let result =
             if let host = found.host { try await self.run(.verify, on: host, at: location).verdict } else {
                 try location.store(BackupStaging()).verify()

@@ -108,7 +108,11 @@ struct BackupRestoreCommand: AsyncParsableCommand, RedisKeyCommand {
     }
 
     private func restore(_ found: BackupFinder.Found, _ finder: BackupFinder) async throws -> Outcome {
-        guard let host = found.host else { return try await restore(found.backup.location) }
+        guard let host = found.host else {
+            let lease = ReaderLease.takeOrWarn(on: found.backup.location.description)
+            defer { lease?.end() }
+            return try await restore(found.backup.location)
+        }
         let advice =
             dryRun
             ? "nothing was written"

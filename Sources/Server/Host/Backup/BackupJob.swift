@@ -11,8 +11,8 @@ struct BackupJob: Codable, Sendable {
     enum Operation: Codable, Sendable {
         /// Creates, stores and verifies a backup. Returns a `BackupReceipt`.
         case create(clientArguments: [String])
-        /// Returns whether there were any files.
-        case delete
+        /// Deletes the backup, unless it has other lease files than these. Returns a `BackupDeletion`.
+        case delete(lapsedLeases: Set<String>)
         /// Returns the `StoredBackup`s at the location.
         case list(readsReceipts: Bool)
         /// Returns a `TargetListing` of the target.
@@ -79,6 +79,12 @@ struct BackupJob: Codable, Sendable {
         guard code == 0 else { throw BackupError(worker.readFailure(after: output)) }
         return try JSONDecoder().decode(Value.self, from: Data(output + worker.readOutput(upTo: Self.pieceBytes)))
     }
+}
+
+enum BackupDeletion: Codable, Sendable {
+    case done(hadFiles: Bool)
+    /// Nothing was deleted, because the backup has these lease files.
+    case leased(Set<String>)
 }
 
 /// What a host has found at a target.

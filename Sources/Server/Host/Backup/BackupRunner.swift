@@ -14,6 +14,7 @@ actor BackupRunner {
 
     private let agent: HostAgent
     private let host: HostID
+    private let startedAt: ContinuousClock.Instant = .now
     /// A response can be newer than the host's copy.
     private var response: HostRegistry?
     private var timer: BackupTimer
@@ -22,6 +23,8 @@ actor BackupRunner {
     private var loggedProblem: String?
 
     private var log: Logger { agent.log }
+    /// In milliseconds.
+    private var uptime: UInt64 { UInt64(startedAt.duration(to: .now) / .milliseconds(1)) }
 
     init(_ agent: HostAgent) async {
         let host = await agent.id
@@ -30,10 +33,9 @@ actor BackupRunner {
 
     /// Returns when the task is cancelled.
     func run() async {
-        let start = ContinuousClock.now
         while !Task.isCancelled {
             if let registry = await registry() {
-                let uptime = UInt64(start.duration(to: .now) / .milliseconds(1))
+                let uptime = self.uptime
                 if let schedule = registry.backup, timer.startsSurvey(of: schedule, uptime: uptime) {
                     await survey(schedule, in: registry)
                     guard await self.registry()?.revision == registry.revision else { continue }
@@ -182,12 +184,19 @@ actor BackupRunner {
 
     private func delete(_ run: BackupSchedule.Run, in registry: HostRegistry) async {
         await cleanUp(run, "delete an obsolete backup") {
-            let job = try job(.delete, for: run, in: registry)
-            let existed = try await execute(job, returning: Bool.self)
-            if existed {
-                log.notice("deleted the \(run.bytes == nil ? "incomplete" : "expired") backup \(job.location)")
+            let job = try job(
+                .delete(lapsedLeases: timer.lapsedLeases(of: run, uptime: uptime)), for: run, in: registry)
+            switch try await execute(job, returning: BackupDeletion.self) {
+            case .leased(let files):
+                if timer.postponeDeletion(of: run, for: files, uptime: uptime) {
+                    log.notice("the backup \(job.location) is being read, so its deletion waits")
+                }
+            case .done(let existed):
+                if existed {
+                    log.notice("deleted the \(run.bytes == nil ? "incomplete" : "expired") backup \(job.location)")
+                }
+                await report(.deleted(number: run.number, host: host, existed: existed))
             }
-            await report(.deleted(number: run.number, host: host, existed: existed))
         }
     }
 

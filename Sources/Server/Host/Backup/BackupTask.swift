@@ -114,7 +114,8 @@ package struct BackupTask: Codable, Sendable {
                 return Response(backups: [StoredBackup(location: backup, startedAtMs: now, receipt: receipt)])
             } catch {
                 // No schedule knows these files. The task also runs after the caller has gone.
-                _ = await Task { try await run(.delete, at: backup, in: target) as Bool }.result
+                _ = await Task { try await run(.delete(lapsedLeases: []), at: backup, in: target) as BackupDeletion }
+                    .result
                 throw error
             }
         }

@@ -39,10 +39,12 @@ package struct BackupWorker {
         if case .probe = job.operation { return TargetListing(marker: try job.target?.probe(staging)) }
         let marker = try job.target?.check(staging)
         let store = try job.location.store(staging)
+        let lease = takeLease()
+        defer { lease?.end() }
         do {
             switch job.operation {
             case .create(let arguments): return try create(arguments)
-            case .delete: return try delete()
+            case .delete(let lapsedLeases): return try delete(despite: lapsedLeases)
             case .list(let readsReceipts): return try store.list(readsReceipts: readsReceipts)
             case .survey, .probe:
                 let backups = try store.list(readsReceipts: false).filter(\.hasFiles)
@@ -55,6 +57,17 @@ package struct BackupWorker {
             case .restore(let restore): return try restore.execute(from: store)
             }
         } catch { throw BackupError(store.describe("\(error)")) }
+    }
+
+    /// A host may restore from a target that it cannot write to, so a failure is ignored.
+    private func takeLease() -> ReaderLease? {
+        switch job.operation {
+        case .verify, .restoreKeys, .restore: try? ReaderLease.take(on: job.location.description, staging: staging)
+        // `init --from` restores these groups next, in other jobs.
+        case .inspect(let groups, _) where !groups.isEmpty:
+            try? ReaderLease.take(on: job.location.description, staging: staging, lingers: true)
+        case .create, .delete, .list, .survey, .probe, .inspect: nil
+        }
     }
 
     private static func stop() {
@@ -96,13 +109,16 @@ package struct BackupWorker {
         return receipt
     }
 
-    private func delete() throws -> Bool {
+    private func delete(despite lapsedLeases: Set<String>) throws -> BackupDeletion {
         let (store, name) = (try job.location.parent().store(staging), job.location.name)
         let names = try store.names(in: "")
+        let leases = BackupLeases.files(of: name, among: names)
+        guard leases.isSubset(of: lapsedLeases) else { return .leased(leases) }
         let hasMarker = names.contains(name + BackupLayout.markerSuffix)
         if hasMarker { try store.delete(file: name + BackupLayout.markerSuffix) }
         if names.contains(name) { try store.delete(folder: name) }
-        return hasMarker || names.contains(name)
+        for lease in leases { try store.delete(file: lease) }
+        return .done(hadFiles: hasMarker || names.contains(name))
     }
 
     private func inspect(_ groups: [GroupID], in store: any BackupStore, for engine: EngineName) throws -> BackupSummary

@@ -5,6 +5,7 @@ package import Keyspace
 ///     .flotilla-ID                      only in a directory: the marker of a `TargetCheck`
 ///     cluster-ID/TIME-NUMBER/           a backup
 ///     cluster-ID/TIME-NUMBER.verified   written after its verification, and deleted first
+///     cluster-ID/TIME-NUMBER.lease-…    written by a reader, to delay the deletion; see `BackupLeases`
 package enum BackupLayout {
     package static let clusterPrefix: String = "cluster-"
     package static let markerSuffix: String = ".verified"

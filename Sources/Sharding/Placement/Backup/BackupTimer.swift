@@ -28,6 +28,10 @@ package struct BackupTimer: Sendable {
     private var hasClaimed: Bool = false
     /// When this host last tried to delete each obsolete run.
     private var deletions: [UInt64: UInt64] = [:]
+    /// The leases that have delayed each deletion.
+    private var leases: [UInt64: BackupLeases] = [:]
+    /// The runs whose latest deletion has found a lease.
+    private var leased: Set<UInt64> = []
     private var lastReadBack: (number: UInt64, id: UInt64?, at: UInt64)?
     private var lastSurvey: (target: BackupLocation, createdAt: UInt64, at: UInt64)?
 
@@ -68,6 +72,21 @@ package struct BackupTimer: Sendable {
 
     /// Makes the next survey due, because the host has something new to report.
     package mutating func requestSurvey() { lastSurvey = nil }
+
+    /// The lease files that no longer prevent the deletion of this run.
+    package func lapsedLeases(of run: BackupSchedule.Run, uptime: UInt64) -> Set<String> {
+        leases[run.number]?.lapsed(uptime: uptime) ?? []
+    }
+
+    /// Records that a deletion has found these lease files, and repeats it soon. Returns true the first time.
+    @discardableResult
+    package mutating func postponeDeletion(of run: BackupSchedule.Run, for files: Set<String>, uptime: UInt64) -> Bool {
+        let isFirst = leases[run.number] == nil
+        leases[run.number, default: BackupLeases()].observe(files, uptime: uptime)
+        deletions[run.number] = uptime
+        leased.insert(run.number)
+        return isFirst
+    }
 
     private mutating func takeReadBack(from schedule: BackupSchedule, uptime: UInt64) -> BackupSchedule.Run? {
         guard schedule.backups.contains(where: { $0.readBackID != nil }),
@@ -121,16 +140,23 @@ package struct BackupTimer: Sendable {
     }
 
     /// A host deletes its own runs, and the host of the newest backup also those of others. Repeated attempts yield to
-    /// a due backup.
+    /// a due backup, unless they wait for a lease.
     private mutating func takeDeletion(from schedule: BackupSchedule, uptime: UInt64) -> BackupSchedule.Run? {
         let runs = schedule.obsolete.filter { $0.host == host || schedule.backups.last?.host == host }
         let numbers = Set(runs.map(\.number))
         deletions = deletions.filter { numbers.contains($0.key) }
+        leases = leases.filter { numbers.contains($0.key) }
+        leased.formIntersection(numbers)
         let mayRepeat = !isDue(schedule, uptime: uptime)
         let run = runs.first { run in
-            deletions[run.number].map { mayRepeat && uptime - $0 >= Self.retryDelays.upperBound } ?? true
+            guard let last = deletions[run.number] else { return true }
+            return leased.contains(run.number)
+                ? uptime - last >= BackupLeases.renewInterval
+                : mayRepeat && uptime - last >= Self.retryDelays.upperBound
         }
-        if let run { deletions[run.number] = uptime }
+        guard let run else { return nil }
+        deletions[run.number] = uptime
+        leased.remove(run.number)
         return run
     }
 }
