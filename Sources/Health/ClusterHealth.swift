@@ -55,7 +55,8 @@ package struct ClusterHealth: Sendable {
             problems.append(HealthProblem(kind, "cluster", text, remedy: remedy))
         }
         if let error = observation.controllerError {
-            let effect = observation.map == nil ? "the groups were not checked" : "the controller is unavailable"
+            let isPartial = observation.map == nil && groups.allSatisfy { $0.gid == .controller }
+            let effect = isPartial ? "the groups were not checked" : "the controller is unavailable"
             let remedy =
                 observation.awaitsInit
                 ? "for a new cluster, run `flotilla init`; otherwise start or repair the hosts in --join"

@@ -71,6 +71,9 @@ def forced_recovery_keeps_the_writes_that_the_survivor_missed(engine):
         cluster.wait_replicas_agree(100)
         survivor.stop()
         cluster.put_many([(f"missed{number}", "1") for number in range(300)])
+        code, text = offline("host", "recover", "--data-dir", survivor.directory, "--force-new-membership",
+                             "--lost", ",".join(host.address for host in lost))
+        require(code == 1 and text.count("is not lost") == 2 and "nothing was changed" in text, text)
         old = [host.replica(gid).directory for host in lost for gid in (0, 100)]
         for host in lost:
             host.crash()

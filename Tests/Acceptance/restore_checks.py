@@ -184,7 +184,10 @@ def one_survivor_goes_on_for_a_group_that_lost_its_quorum(engine):
         cluster.put_many(list(keys.items()))
         cluster.wait_replicas_agree(100)
         survivor, *lost = cluster.group(100)[::-1]
-        for node in cluster.group(100):
+        survivor.kill()
+        code, _, err = cluster.cli("group", "recover", "--db", survivor.directory, "--force-new-membership")
+        require(code == 1 and err.count("is not lost") == 2, f"beside running members: exit {code}: {err}")
+        for node in lost:
             node.kill()
         before = open(os.path.join(survivor.directory, "FLOTILLA")).read()
         code, out, err = cluster.cli("group", "recover", "--db", survivor.directory)

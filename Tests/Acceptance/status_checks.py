@@ -2,6 +2,7 @@
 
 import json
 import os
+import time
 
 from checks import check
 from gateway_checks import expect, get
@@ -46,8 +47,14 @@ def status_follows_data_backups_and_a_killed_host(engine):
 
         wait_for("the loss in the status", reports_loss, 60)
         cluster.hosts[1].crash()
-        code, out, _ = cluster.cli("status", "--timeout", "1s")
+        start = time.monotonic()
+        code, out, _ = cluster.cli("status")
+        require(time.monotonic() - start < 8, "the command has waited for a quorum")
         require(code == 69 and out.startswith(b"the controller is unavailable\n") and b"host recover" in out, out)
+        require(b"\nHOST " in out and location.encode() in out, out)
+        status = json.loads(cluster.cli("status", "-w", "json")[1])
+        expect({host["address"]: host["status"] for host in status["hosts"]},
+               {host.address: "up" if host.process else "down" for host in cluster.hosts})
         cluster.host.crash()
         code, out, error = cluster.cli("status", "--timeout", "1s")
         require((code, out) == (69, b"") and "no host responds" in error, error)

@@ -61,6 +61,40 @@ import Testing
         }
     }
 
+    @Test func onlyAHostWithDataOfThisClusterIsServing() throws {
+        let registry = ModelCluster(hosts: 3).registry
+        let recovery = try HostRecovery(on: "h0", lost: ["h1", "h2"], in: registry)
+        #expect(recovery.lostAddresses == registry.hosts.dropFirst().map(\.address))
+        #expect(recovery.isServing(identity("h1", registry)))
+        #expect(!recovery.isServing(identity("h1", HostRegistry(id: "other", settings: .init()))))
+        #expect(!recovery.isServing(identity("wiped", nil)) && !recovery.isServing(identity("wiped", registry)))
+        // The survivor has missed the rebuild.
+        var later = registry
+        later.hosts.append(ManagedHost(id: "wiped", address: recovery.lostAddresses[0], zone: ""))
+        later.assign(100, to: "wiped", as: .member)
+        #expect(recovery.isServing(identity("wiped", later)))
+    }
+
+    @Test func censusWaitsOnlyForAPossibleQuorum() {
+        let registry = ModelCluster(hosts: 3).registry
+        var census = HostCensus(registry)
+        census.record(identity("h0", registry))
+        census.record(identity("h1", HostRegistry(id: "other", settings: .init())))
+        #expect(census.hosts.map(\.status) == [.up, .down, .down] && !census.mayElectController)
+        var old = identity("h1", registry)
+        old.uptimeMilliseconds = 60_000
+        census.record(old)
+        #expect(!census.mayElectController, "a host without a running replica has counted")
+        census.record(identity("h1", registry))
+        #expect(census.mayElectController, "the replicas of hosts that have just started have not counted")
+    }
+
+    private func identity(_ id: HostID, _ registry: HostRegistry?) -> HostIdentity {
+        var identity = HostIdentity(id: id, address: "", zone: "", processID: "", join: [])
+        identity.registry = registry
+        return identity
+    }
+
     @Test(arguments: ["h0", "h9", ""]) func lostNamesAnotherHost(name: String) {
         #expect(throws: KvError.self) { try HostRecovery(on: "h0", lost: [name], in: ModelCluster(hosts: 3).registry) }
     }

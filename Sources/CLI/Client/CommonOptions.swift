@@ -4,13 +4,16 @@ package import FlotillaCommandSupport
 import FoundationEssentials
 
 package struct ClusterOptions: ParsableArguments {
+    /// In seconds.
+    package static let defaultTimeout: Double = 10
+
     @Option(help: endpointsHelp) package var endpoints: String?
 
     @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format: table or json.")
     package var format: OutputFormat = .table
 
     @Option(help: "Give up after this time, greater than 0 (default: 10s).", transform: Units.seconds)
-    package var timeout: Double = 10
+    package var timeout: Double = Self.defaultTimeout
 
     @OptionGroup(title: "Security") var credentials: ClientSecurityOptions
 

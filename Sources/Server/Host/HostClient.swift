@@ -11,6 +11,12 @@ struct IdentifyRequest: Codable, Sendable {
     var starts: [HostID: UInt64]?
 }
 
+/// The request of Hosts/List at a host's address.
+struct ListRequest: Codable, Sendable {
+    /// Asks the host for its own identity and stored registry. Otherwise, and before release 0.5.0, it redirects.
+    var stored: Bool?
+}
+
 /// The options of `flotilla init`. An absent one takes its default.
 package struct InitRequest: Codable, Sendable {
     /// Becomes `HostRegistry.id`, so that a retry recognizes its own cluster.
@@ -49,6 +55,7 @@ package struct InitResponse: Codable, Sendable {
 enum HostRPC {
     static let initialize: HostsRPC<InitRequest, InitResponse> = HostsRPC("Initialize")
     static let identify: HostsRPC<IdentifyRequest, HostIdentity> = HostsRPC("Identify")
+    static let list: HostsRPC<ListRequest, HostIdentity> = HostsRPC("List")
     static let claim: HostsRPC<HostRegistry, NoContent> = HostsRPC("Claim")
 }
 
@@ -65,6 +72,11 @@ extension StatusClient {
         try await whileResponding(address) {
             try await self.send(HostRPC.initialize, request, to: address, timeout: timeout)
         }
+    }
+
+    /// What a host knows without the controller. It needs only the permission to monitor.
+    package func storedState(of address: String, timeout: Duration) async -> HostIdentity? {
+        try? await send(HostRPC.list, ListRequest(stored: true), to: address, timeout: timeout)
     }
 
     /// Why a request to the controller fails on this host.

@@ -14,6 +14,8 @@ package struct HostRecovery: Sendable {
     package let replicas: [ManagedReplica]
     /// The addresses of the other hosts that survive.
     package let otherHosts: [String]
+    /// The addresses of the hosts that the operator has called lost.
+    package let lostAddresses: [String]
     private let registry: HostRegistry
     private let lost: Set<HostID>
 
@@ -30,6 +32,7 @@ package struct HostRecovery: Sendable {
             addresses.append(host.address)
         }
         self.registry = registry
+        lostAddresses = Set(addresses.dropFirst().compactMap(\.self)).sorted()
         otherHosts = registry.hosts.filter { $0.state != .removed && !addresses.contains($0.address) }.map(\.address)
         // Includes the earlier directories of hosts that were wiped.
         lost = Set(registry.hosts.filter { $0.id != survivor && addresses.contains($0.address) }.map(\.id))
@@ -51,6 +54,14 @@ package struct HostRecovery: Sendable {
         if zip(survivors, memberships).allSatisfy({ 2 * $0.count > $1.count }) { return .keepsQuorum }
         let others = Set(survivors.joined().filter { $0.key != replica.id }.map(\.value))
         return others.isEmpty ? .soleSurvivor : .otherSurvivors(others.sorted())
+    }
+
+    /// Whether a host that responds at a lost address may have data of this cluster, and so is not lost.
+    ///
+    /// A wiped host has a new ID, and has no data until a group makes it a member. Only its own registry may show that.
+    package func isServing(_ host: HostIdentity) -> Bool {
+        guard let theirs = host.registry, theirs.id == registry.id else { return false }
+        return (registry.replicas(on: host.id) + theirs.replicas(on: host.id)).contains { $0.state != .joining }
     }
 
     private func isLost(_ replica: ManagedReplica) -> Bool { replica.host.map(lost.contains) == true }

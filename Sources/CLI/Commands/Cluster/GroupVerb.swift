@@ -3,7 +3,6 @@ import Client
 import Engines
 import FlotillaClientCommands
 import FlotillaCommandSupport
-import FlotillaRestoreCommands
 import FlotillaServer
 internal import Keyspace
 

@@ -15,8 +15,11 @@ struct HealthSurvey {
 
     let cluster: ClusterOptions
 
-    func run() async throws -> ClusterHealth {
-        var observation = try await observeController()
+    func run() async throws -> ClusterHealth { try await complete(observeController()) }
+
+    /// Adds the replicas' statuses to the controller's part of an observation.
+    func complete(_ partial: HealthObservation) async throws -> ClusterHealth {
+        var observation = partial
         var addresses = observation.map?.groups.mapValues(\.addresses) ?? [:]
         addresses[.controller] = cluster.addresses
         let groups = await addresses.concurrentMap { [clusterID = observation.map?.clusterID] gid, listed in
@@ -57,7 +60,7 @@ struct HealthSurvey {
         }
     }
 
-    private func observeController() async throws -> HealthObservation {
+    func observeController() async throws -> HealthObservation {
         var observation = HealthObservation(now: BackupSchedule.now)
         do throws(ClientError) {
             let controller = cluster.makeController()

@@ -49,14 +49,16 @@ struct StatusOutput: Encodable {
     private let builds: [String]
     private let clusterVersion: ClusterVersion?
 
-    init(_ health: ClusterHealth) {
+    /// - Parameter census: takes the place of the controller's host list during an outage.
+    init(_ health: ClusterHealth, census: HostCensus?) {
         let (map, listing) = (health.observation.map, health.observation.hosts)
+        let registry = listing?.registry ?? census?.registry
         let members = health.groups.flatMap(\.members)
         let statuses = members.compactMap(\.status)
         (healthy, awaitsInit) = (health.isHealthy, health.observation.awaitsInit)
         problems = health.problems.filter { $0.severity != .warning }
         warnings = health.problems.filter { $0.severity == .warning }
-        hosts = listing?.overview.hosts.map { host in
+        hosts = (listing?.overview.hosts ?? census?.hosts)?.map { host in
             let own = members.filter { member in host.replicas.contains { $0.address == member.address } }
             let free = own.compactMap(\.status).filter { $0.storageCapacity > 0 }.map(\.storageFree).min()
             // The hosts' reports to the controller are a few seconds old.
@@ -71,8 +73,8 @@ struct StatusOutput: Encodable {
         data = map.map { Self.contents(of: $0, health.groups) }
         (replicas, readyReplicas) = (members.count, health.groups.reduce(0) { $0 + $1.readyMembers.count })
         migratingShards = map.map { map in map.shardIDs.filter { map[$0].move != nil } }
-        backupSchedule = listing.map { $0.registry.backup.map { $0.isPaused ? "paused" : "active" } ?? "none" }
-        lastBackup = (listing?.registry).flatMap(Self.lastBackup)
+        backupSchedule = registry.map { $0.backup.map { $0.isPaused ? "paused" : "active" } ?? "none" }
+        lastBackup = registry.flatMap(Self.lastBackup)
         builds = Set(statuses.map(\.build)).sorted()
         clusterVersion = health.groups.compactMap { $0.leader?.status?.versions?.active }.min()
     }
@@ -97,14 +99,14 @@ struct StatusOutput: Encodable {
         let outage = awaitsInit ? "the hosts belong to no cluster yet" : "the controller is unavailable"
         let headline = data == nil ? outage : healthy ? "healthy" : "degraded"
         let verdict = headline + "\n" + (problems + warnings).map(\.text).joined()
-        guard let data else { return verdict }
+        guard data != nil || hosts != nil else { return verdict }
         let version = builds.joined(separator: " and ") + (clusterVersion.map { ", cluster version \($0)" } ?? "")
         let rows = [
             ["Replicas", "\(readyReplicas) of \(replicas) ready"], ["Migrations", migrationsText],
-            ["Last backup", backupText], ["Version", version],
+            ["Last backup", backupText], ["Version", version.isEmpty ? "unknown" : version],
         ]
-        return [verdict, hostsText, tableText(["Data", Self.text(of: data)], rows)].filter { !$0.isEmpty }
-            .joined(separator: "\n")
+        let summary = tableText(["Data", data.map { Self.text(of: $0) } ?? "unknown"], rows)
+        return [verdict, hostsText, summary].filter { !$0.isEmpty }.joined(separator: "\n")
     }
 
     private var hostsText: String {
@@ -132,7 +134,8 @@ struct StatusOutput: Encodable {
     }
 
     private var migrationsText: String {
-        guard let count = migratingShards?.count, count > 0 else { return "none" }
+        guard let count = migratingShards?.count else { return "unknown" }
+        guard count > 0 else { return "none" }
         return "\(counted(count, "shard")); see `flotilla controller moves`"
     }
 

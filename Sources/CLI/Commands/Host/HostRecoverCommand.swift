@@ -1,4 +1,5 @@
 import ArgumentParser
+import Client
 import Engines
 import FlotillaClientCommands
 import FlotillaCommandSupport
@@ -10,12 +11,13 @@ import FlotillaRestoreCommands
 import Keyspace
 import RaftLog
 
-struct HostRecoverCommand: ParsableCommand {
+struct HostRecoverCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "recover", abstract: "Recover a stopped host's groups after a permanent loss of quorum.",
         discussion: """
             Run it on each surviving host. Without --force-new-membership, it reports the possible data loss and \
-            changes nothing. It skips groups that keep a quorum.
+            changes nothing. It skips groups that keep a quorum, and refuses while a lost host still serves the \
+            cluster.
 
             Example: flotilla host recover --data-dir data --lost db2:5000,db3:5000
             """)
@@ -27,13 +29,22 @@ struct HostRecoverCommand: ParsableCommand {
     var forceNewMembership: Bool = false
     @Flag(help: "Serve damaged shards as they are. Their keys may be missing or wrong.")
     var acceptDamage: Bool = false
+    @OptionGroup var peers: LostPeerOptions
 
     func validate() throws { if commaList(lost).isEmpty { throw ValidationError("--lost names no host.") } }
 
-    func run() throws {
+    func run() async throws {
         do {
             let host = try StoppedHost(dataDir)
-            try withExtendedLifetime(host) { try recover(host) }
+            defer { withExtendedLifetime(host) {} }
+            let plan = try HostRecovery(on: host.id, lost: commaList(lost), in: host.registry)
+            let areLost = try await peers.confirmLoss(
+                of: plan.lostAddresses, probe: { await $0.probeHost(at: $1, timeout: $2) }, isServing: plan.isServing)
+            guard areLost else {
+                note("flotilla: nothing was changed")
+                throw Exit.failed
+            }
+            try recover(host, plan)
         } catch let error as KvError {
             throw ValidationError(error.message)
         } catch let error as EngineError {
@@ -42,8 +53,7 @@ struct HostRecoverCommand: ParsableCommand {
         }
     }
 
-    private func recover(_ host: StoppedHost) throws {
-        let plan = try HostRecovery(on: host.id, lost: commaList(lost), in: host.registry)
+    private func recover(_ host: StoppedHost, _ plan: HostRecovery) throws {
         var chosen: [ForcedRecovery] = []
         var remaining = plan.lostGroups.map(Self.remedy)
         for replica in plan.replicas {

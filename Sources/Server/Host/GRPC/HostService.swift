@@ -13,7 +13,10 @@ struct HostService: RegistrableRPCService {
         HostRPC.initialize.serve(with: &router) { try await agent.initialize($0) }
         BackupInspection.rpc.serve(with: &router, endsWithCaller: true) { try await $0.execute(on: agent) }
         BackupTask.rpc.serve(with: &router, endsWithCaller: true) { try await $0.execute(on: agent) }
-        ControllerRPC.list.serve(with: &router) { _ in throw await agent.redirect() }
+        HostRPC.list.serve(with: &router) { request in
+            guard request.stored == true else { throw await agent.redirect() }
+            return await agent.identify()
+        }
         ControllerRPC.change.serve(with: &router) { _ in throw await agent.redirect() }
         ControllerRPC.report.serve(with: &router) { _ in throw await agent.redirect() }
     }

@@ -1,51 +1,7 @@
-public import ArgumentParser
 package import Engines
-internal import FlotillaCommandSupport
 package import FlotillaInspect
 internal import FoundationEssentials
 package import RaftLog
-
-/// `flotilla group recover`.
-public struct RecoverCommand: ParsableCommand {
-    public static let configuration = CommandConfiguration(
-        commandName: "recover",
-        abstract: "Recover a group or the controller from one node after a permanent loss of quorum.",
-        discussion: """
-            Without --force-new-membership, reports the stopped node's state and the possible data loss, and \
-            changes nothing.
-
-            With the flag, the node becomes the only member and commits its whole log. Writes that it never \
-            received are lost. Start it as before, then add nodes with `flotilla group member add`. Delete the \
-            other nodes' directories before restarting them, or they could elect a second leader.
-
-            On a host, use `flotilla host recover`.
-            """)
-
-    @Option(help: "The stopped node's directory.", transform: ArgumentText.path) var db: String
-    @Flag(help: "Make the node the only member. Acknowledged writes may be lost.") var forceNewMembership = false
-    @Flag(help: "Serve damaged shards as they are. Their keys may be missing or wrong.") var acceptDamage: Bool =
-        false
-
-    public init() {}
-
-    public func run() throws {
-        let recovery = try reportEngine { () throws(EngineError) in
-            let recovery = try ForcedRecovery(db)
-            if let refusal = recovery.refusal { throw EngineError.mismatch(refusal) }
-            return recovery
-        }
-        // Before anything is changed: what may be lost must have been said.
-        if recovery.unfinished == nil {
-            try StandardOutput.writeLine(RecoveryText.report(recovery).joined(separator: "\n"))
-        }
-        guard forceNewMembership else {
-            note("flotilla: nothing was changed; to make this node the only member, repeat with --force-new-membership")
-            throw Exit.failed
-        }
-        let done = try reportEngine { () throws(EngineError) in try recovery.force(acceptsDamage: acceptDamage) }
-        try StandardOutput.confirm(RecoveryText.done(recovery, done).joined(separator: "\n"))
-    }
-}
 
 extension ForcedRecovery {
     package func force(acceptsDamage: Bool) throws(EngineError) -> RecoveryNote {
@@ -129,7 +85,7 @@ package enum RecoveryText {
         return lines
     }
 
-    static func done(_ recovery: ForcedRecovery, _ note: RecoveryNote) -> [String] {
+    package static func done(_ recovery: ForcedRecovery, _ note: RecoveryNote) -> [String] {
         guard !fileExists("\(recovery.directory.path)/../../HOST") else {
             return [
                 "\(recovery.directory.path) has applied its whole log. Unless it is set aside, its host runs it as the "
