@@ -140,7 +140,9 @@ extension World {
     ) throws {
         guard let hashes = frozen[shard] else { return }
         let voters = membership.members.filter { $0.standing == .voter }
+        // Like a lost disk, an older copy of a disk may lack what its replica had staged.
         let lacking = try voters.map { (group.nodes[Int($0.id.rawValue)], $0.incarnation) }
+            .filter { !managed.restored.contains($0.0) }
             .filter { try nodes[$0.0].incarnation == $0.1 && !holds(shard, hashes, $0.0) }
         guard lacking.count >= membership.quorum else { return }
         let names = lacking.map { nodes[$0.0].name }.joined(separator: ", ")
