@@ -83,6 +83,8 @@ final class ManagedHosts {
     var hasStepsLeft: Bool = false
     /// When a replica or a shard was last being copied.
     var busyAt: UInt64 = 0
+    /// The run ends by then, even if placement still advances.
+    var endMax: UInt64 = 0
     var health: ClusterHealth?
     var deleted: Set<Int> = []
     /// The result of each group's first `entries` committed entries.

@@ -17,6 +17,7 @@ extension World {
         if !options.recoversHost, !options.grows, !pairsFaults { try scheduleBackups() }
         managed.registry.settings.replaceAfterSeconds = 2
         managed.registry.nextGroupID = 1
+        managed.endMax = options.faultyTime + 3 * options.healingTime
         for number in 0..<options.hosts { _ = managed.registry.admit(addHost(zone: "z\(number % 3)").report) }
         if options.grows { startGrowth() }
         managed.registry.assign(.controller, to: managed.machines[0].report.id, as: .initial)

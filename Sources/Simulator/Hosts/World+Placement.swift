@@ -7,6 +7,9 @@ internal import RaftLog
 
 /// Runs the planner on a controller node, as `PlacementService` does.
 extension World {
+    /// Covers the pause between two balancing passes, one move, and the end of a run.
+    private static let placementStepMax: UInt64 = 5_000
+
     mutating func plan(on node: Int, _ reports: [HostReport]) {
         guard let term = nodes[node].shell?.driver.core.term, nodes[node].pausedUntil <= now else { return }
         if managed.planners[node].map({ ($0.life, $0.term) == (nodes[node].life, term) }) != true {
@@ -49,8 +52,24 @@ extension World {
     private mutating func observe(_ stored: HostRegistry) throws {
         guard stored.revision > managed.registry.revision else { return }
         try checkBackups(in: stored)
+        postponeEnd(ifAdvancing: stored)
         managed.registry = stored
         try createNodes(of: stored)
+    }
+
+    /// The work after a drain grows with the cluster, so a run waits while moves finish and groups are dissolved.
+    ///
+    /// The scenario `growth` has a fixed end, because it checks that a steady cluster moves nothing.
+    private mutating func postponeEnd(ifAdvancing stored: HostRegistry) {
+        func members(_ registry: HostRegistry) -> [String] {
+            registry.groups.flatMap(\.replicas).filter { $0.state == .member }.map(\.name)
+        }
+        let end = min(now + Self.placementStepMax, managed.endMax)
+        guard !options.grows, !isEnding, end > options.faultyTime + options.healingTime,
+            members(stored) != members(managed.registry)
+        else { return }
+        options.healingTime = end - options.faultyTime
+        queue.schedule(.end, at: end)
     }
 
     private mutating func runRound(_ stored: HostRegistry, _ held: HeldMap, _ reports: [HostReport], on node: Int)
