@@ -48,6 +48,7 @@ extension RaftCore {
             depart()
             return
         }
+        membershipChangedAt = now
         for peer in progress.keys where newMembership[peer]?.incarnation != old[peer]?.incarnation {
             if configuration.plant != .keepsProgressOfLostDisk { progress[peer] = nil }
         }
@@ -104,14 +105,26 @@ extension RaftCore {
     /// The change that gives a vote to a joining member which has caught up, if there is one.
     func duePromotion() -> MembershipChange? {
         guard hasCommittedInTerm, unappliedMemberships.isEmpty, departure == nil else { return nil }
-        for member in membership.members where member.standing == .joining {
-            guard let follower = progress[member.id], follower.state == .replicate, follower.isActive,
-                follower.match + promotionLagMax >= log.last.index
-            else { continue }
-            return .promote(member.id, incarnation: member.incarnation)
+        let joining = membership.members.filter { $0.standing == .joining }
+        let ready = joining.filter { member in
+            guard let follower = progress[member.id] else { return false }
+            return follower.state == .replicate && follower.isActive
+                && follower.match + promotionLagMax >= log.last.index
         }
-        return nil
+        // A learner that has just died still looks ready.
+        guard let member = ready.max(by: { progress[$0.id]?.heardAt ?? 0 < progress[$1.id]?.heardAt ?? 0 }) else {
+            return nil
+        }
+        // Two voters stop when either fails, so a sole voter waits until the third can follow at once.
+        if membership.voters.count == 1 {
+            guard ready.count == joining.count, joining.count > 1 || now >= membershipChangedAt + secondLearnerDelay
+            else { return nil }
+        }
+        return .promote(member.id, incarnation: member.incarnation)
     }
+
+    /// Learners are added one at a time. A sole voter waits this long for a second one.
+    private var secondLearnerDelay: Milliseconds { 1_000 }
 
     /// Entries that a joining member may still lack: a busy leader always has some on their way.
     private var promotionLagMax: LogIndex { 1_000 }

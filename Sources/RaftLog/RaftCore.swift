@@ -113,6 +113,8 @@ public struct RaftCore: Sendable {
     var openingIndex: LogIndex = 0
     /// This leader was removed, and waits until the others know: for the answers to this round.
     var departure: (round: UInt64, deadline: Milliseconds)?
+    /// When this replica last applied a membership change as the leader.
+    var membershipChangedAt: Milliseconds = 0
     var transferTarget: ReplicaID?
     var transferDeadline: Milliseconds = 0
     package var readRound: UInt64 = 0
