@@ -66,13 +66,19 @@ struct GroupDiagnosis {
             add(
                 .singleVoter, "it has only one voter, and tolerates no failure",
                 isManaged
-                    ? singleVoterRemedy
+                    ? threeReplicasRemedy
                     : "add two nodes with `flotilla group member add ID HOST:PORT --gid \(group.gid)`")
+        } else if leader.members.count(where: \.isVoter) == 2 {
+            add(
+                .twoVoters, "it has only two voters, and stops if either fails",
+                isManaged
+                    ? threeReplicasRemedy
+                    : "add a node with `flotilla group member add ID HOST:PORT --gid \(group.gid)`")
         }
         return problems
     }
 
-    private var singleVoterRemedy: String {
+    private var threeReplicasRemedy: String {
         let command = "run `flotilla host set --replicas 3`"
         let running = observation.hosts?.overview.hosts.count { $0.status == .up } ?? 0
         return running >= 3

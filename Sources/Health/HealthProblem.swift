@@ -17,7 +17,7 @@ package struct HealthProblem: Sendable, Equatable, Encodable {
         case controllerUnavailable, noLeader, shardsUnserved, writesRefused, replicasDisagree
         case underReplicated, hostDown, replicaUnready, alarm, diskFull, controllerUnreachable, clockJump, backupFailing
         case singleVoter, emptyHostDown, directorySetAside, placementWaiting, backupPaused, diskFilling, certificate
-        case upgradeUnfinished, shardTooLarge, backupTarget, backupLost, backupInconsistent, writesMayBeLost
+        case twoVoters, upgradeUnfinished, shardTooLarge, backupTarget, backupLost, backupInconsistent, writesMayBeLost
 
         package var severity: Severity {
             switch self {
@@ -28,7 +28,8 @@ package struct HealthProblem: Sendable, Equatable, Encodable {
                 .backupFailing:
                 .degraded
             case .singleVoter, .emptyHostDown, .directorySetAside, .placementWaiting, .backupPaused, .diskFilling,
-                .certificate, .upgradeUnfinished, .shardTooLarge, .backupTarget, .backupLost, .backupInconsistent:
+                .certificate, .twoVoters, .upgradeUnfinished, .shardTooLarge, .backupTarget, .backupLost,
+                .backupInconsistent:
                 .warning
             }
         }

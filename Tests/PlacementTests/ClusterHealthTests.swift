@@ -102,4 +102,11 @@ extension ModelCluster {
         let health = single.health()
         #expect(health.isHealthy && health.problems.map(\.kind) == [.singleVoter, .singleVoter])
     }
+
+    @Test func twoReplicasByChoiceAreAWarning() {
+        var pair = ModelCluster(hosts: 3, replicas: 2)
+        let health = pair.health()
+        #expect(health.isHealthy && Set(health.problems.map(\.kind.rawValue)) == ["twoVoters"])
+        #expect(health.problems.first?.remedy == "run `flotilla host set --replicas 3`")
+    }
 }
