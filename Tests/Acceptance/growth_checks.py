@@ -4,9 +4,11 @@ import ctypes
 import os
 import signal
 import subprocess
+from types import SimpleNamespace
 
 from checks import check
 from harness import MIXED, Writers, own_mounts, require, wait_for
+from lost_rows import delete_key
 from managed_cluster import ManagedCluster, free_range, one_host, two_groups
 from managed_host_checks import PAIRS, require_pairs, require_refusal
 from redis_checks import Line
@@ -109,6 +111,46 @@ def hosts_return_at_new_addresses_and_lower_their_replica_count(engine):
         cluster.host.start()
         wait_for("the last host", lambda: cluster.overview()["settings"]["replaceAfterSeconds"] == 30)
         require_pairs(cluster)
+
+
+@check(["sqlite"], waits=True)
+def lower_replica_count_keeps_a_key_that_the_remaining_host_lost(engine):
+    with ManagedCluster(engine, secure=True, flags=["--check-interval", "0"]).up() as cluster:
+        cluster.put_many(PAIRS)
+        cluster.wait_replicas_agree(100)
+        delete_key(SimpleNamespace(engine=engine, directory=cluster.host.stop()[1]), PAIRS[0][0])
+        cluster.host.start()
+        wait_healthy(cluster)
+        for host in cluster.hosts[1:]:
+            cluster.run("host", "drain", host.address)
+        cluster.run("host", "set", "--replicas", "1", "--force", "--wait")
+        require(cluster.group(100) == [cluster.host], "the drained hosts still have replicas")
+        require_pairs(cluster)
+
+
+@check(["lmdb"], waits=True)
+def growth_to_three_hosts_survives_the_death_of_the_first_new_one(engine):
+    def voters():
+        return sum(member["voter"] for member in cluster.json("group", "member", "list", "--gid", "100"))
+
+    def has_copied(host):
+        return any(row["address"] == host.replica(100).address and row["lastApplied"] for row in cluster.status(100))
+
+    with one_host(engine, shards=1).up() as cluster:
+        cluster.put_many(PAIRS)
+        first, second = cluster.add_host(), cluster.add_host()
+        first.start()
+        second.start({"FLOTILLA_FAILPOINTS": "piece-fetched=600000"})
+        wait_for("three hosts", lambda: len(cluster.overview()["hosts"]) == 3)
+        cluster.run("host", "set", "--replicas", "3")
+        wait_for("the first copy", lambda: first.replica(100) and has_copied(first))
+        first.crash()
+        cluster.run("kv", "put", "during", "growth")
+        require(voters() == 1, "a learner was promoted while the other was copying")
+        second.crash()
+        cluster.start()
+        cluster.wait_placed(lambda hosts: voters() == 3)
+        require(cluster.get("during") == "growth", "a write was lost")
 
 
 @check(["rocksdb"], waits=True)

@@ -42,6 +42,15 @@ import Testing
         #expect(cluster.registry[group: 101] == nil)
     }
 
+    @Test(arguments: [("h2:5090", true), ("other:5004", false)])
+    func unlistedVoterIsLostOnlyWithItsHost(address: String, isLost: Bool) throws {
+        let recovery = try HostRecovery(on: "h0", lost: ["h1", "h2"], in: ModelCluster(hosts: 3).registry)
+        let own = try #require(recovery.replicas.last)
+        let verdict = recovery.verdict(
+            on: own, memberships: [[0: own.address, 1: "h1:5006", 2: "h2:5006", 9: address]])
+        #expect(verdict == (isLost ? .soleSurvivor : .otherSurvivors([address])))
+    }
+
     /// For every set of lost hosts, a group is recovered only where one voter survives.
     @Test(arguments: [3, 5]) func noGroupIsSplit(replicas: Int) throws {
         let registry = ModelCluster(hosts: 6, replicas: replicas).registry

@@ -25,6 +25,10 @@ struct ModelCluster {
     var alarms: [NodeStatus.Alarm] = []
     /// By replica name.
     var disputing: Set<String> = []
+    /// By replica name. Only a consistency check finds the damage, and repairs it if a majority is intact.
+    var damaged: Set<String> = []
+    var finishesChecks = true
+    var checks = 0
     var full: Set<HostID> = []
     /// Their snapshots stay unverified while a member of the group is on a full disk.
     var unverified: Set<HostID> = []
@@ -33,6 +37,7 @@ struct ModelCluster {
     /// The free space of these hosts follows `shardBytes`.
     var diskBytes: [HostID: UInt64] = [:]
     var copiedBytes: UInt64 = 0
+    var migrations = 0
     var version: ClusterVersion
     var finishesMigrations = true
     var hold: MoveHold?
@@ -67,6 +72,7 @@ struct ModelCluster {
 
     private mutating func finishMigrations() throws {
         for (shard, move) in map.moves where finishesMigrations {
+            migrations += 1
             copiedBytes += UInt64(registry.settings.replicas) * (shardBytes[shard] ?? 0)
             try execute(.report(shard: shard, epoch: move.epoch, event: move.phase == .moving ? .activated : .rejected))
             try execute(.report(shard: shard, epoch: move.epoch, event: .collected))
@@ -127,7 +133,10 @@ struct ModelCluster {
         for index in list.indices {
             list[index].isInactive = !running.contains { $0.id == list[index].id }
             list[index].matchIndex = 1
-            if catchesUp, !list[index].isInactive { list[index].isVoter = true }
+        }
+        let awaitsLearner = list.count(where: \.isVoter) == 1 && list.contains { !$0.isVoter && $0.isInactive }
+        for index in list.indices where catchesUp && !awaitsLearner && !list[index].isInactive {
+            list[index].isVoter = true
         }
         members[group.gid] = list
         map.groups[group.gid]?.addresses = list.map(\.address)
@@ -149,11 +158,25 @@ struct ModelCluster {
         }
     }
 
+    private mutating func check(_ gid: GroupID) -> ReplicaPlan.CheckResult {
+        checks += 1
+        let all = members[gid] ?? []
+        let names = all.filter { !$0.isInactive }.compactMap { registry[group: gid]?[replica: $0.id]?.name }
+        let found = damaged.intersection(names)
+        if found.isEmpty { return .agree(unchecked: all.filter(\.isInactive).map(\.id)) }
+        if 2 * (names.count - found.count) > all.count { damaged.subtract(found) }
+        return .differ
+    }
+
     private mutating func perform(_ action: ReplicaPlan.Action) {
         switch action.kind {
         case .add(let id, let address):
             members[action.gid]?.append(.init(id: id, address: address, isVoter: false))
             copiedBytes += dataBytes(action.gid)
+        case .check(let ids):
+            guard finishesChecks else { return }
+            let result = check(action.gid)
+            planner.record(result, of: ids, in: action.gid, now: now)
         case .updateAddress, .compact: Issue.record("unexpected \(action)")
         case .remove(let id): members[action.gid]?.removeAll { $0.id == id }
         case .transferLeadership(let id): members[action.gid]?.sort { $0.id == id && $1.id != id }

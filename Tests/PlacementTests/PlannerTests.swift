@@ -39,10 +39,7 @@ import Testing
         cluster.run(99)
         #expect(cluster.registry == before && cluster.waits.contains("replaced in 2 s"))
         cluster.run(40)
-        #expect(
-            cluster.registry.replicas(on: "h1").allSatisfy {
-                $0.state == (cluster.map.groups[$0.gid] == nil && $0.gid != .controller ? .deletable : .retired)
-            })
+        #expect(cluster.registry.replicas(on: "h1").allSatisfy { $0.state == .retired })
         #expect(cluster.members.values.allSatisfy { $0.count == 3 })
     }
 

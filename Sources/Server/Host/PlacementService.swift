@@ -18,6 +18,10 @@ package final class PlacementService: ControllerExtension {
     /// Milliseconds after which a host has missed a report.
     private static let lateTime: UInt64 = 2_500
 
+    /// A leader refuses a learner while it adds another one.
+    private static let addAttempts: Int = 10
+    private static let addRetryDelay: Duration = .milliseconds(50)
+
     private struct State {
         var term: UInt64?
         var planner: ReplicaPlanner = ReplicaPlanner(now: 0)
@@ -25,7 +29,7 @@ package final class PlacementService: ControllerExtension {
         var changedAt: UInt64 = 0
         /// `nil` until a round has seen the latest change by an operator or a host.
         var activities: [HostOverview.Activity]?
-        var requesting: [GroupID: ReplicaPlan.Action] = [:]
+        var requesting: [ReplicaPlan.Action] = []
         /// Why a group has refused the latest request.
         var refusals: [GroupID: String] = [:]
     }
@@ -188,7 +192,7 @@ package final class PlacementService: ControllerExtension {
             if state.registry?.revision == registry.revision { state.activities = plan.activities + refusals }
             return plan
         }
-        for action in plan.actions { perform(action) }
+        for action in plan.actions { perform(action, in: map) }
         if plan.changes(registry, map) {
             // A repair during the survey ends the alarm, but the plan still rests on the damaged map.
             guard wasVerified, controller.isVerified(map) else { return true }
@@ -232,14 +236,21 @@ package final class PlacementService: ControllerExtension {
     }
 
     /// Adding a member returns only when it has caught up, so requests run beside the rounds.
-    private func perform(_ action: ReplicaPlan.Action) {
-        guard state.withLock({ $0.requesting.updateValue(action, forKey: action.gid) != action }) else { return }
+    private func perform(_ action: ReplicaPlan.Action, in map: ShardMap) {
+        let isNew = state.withLock { state in
+            guard !state.requesting.contains(where: action.repeats) else { return false }
+            state.requesting.append(action)
+            return true
+        }
+        guard isNew else { return }
         Task {
             var refusal: String?
             do throws(ClientError) {
                 switch action.kind {
-                case .add(let id, let address):
-                    _ = try await nodes.change(.add(id: id, address: address), of: action.gid, at: action.leader)
+                case .add(let id, let address): try await add(id, at: address, to: action.gid, leader: action.leader)
+                case .check(let replicas):
+                    let result = await check(action.gid, at: action.leader, in: map)
+                    state.withLock { $0.planner.record(result, of: replicas, in: action.gid, now: monotonicTime()) }
                 case .remove(let id): _ = try await nodes.change(.remove(id: id), of: action.gid, at: action.leader)
                 case .updateAddress(let id, let address):
                     _ = try await nodes.change(.update(id: id, address: address), of: action.gid, at: action.leader)
@@ -250,9 +261,34 @@ package final class PlacementService: ControllerExtension {
                 wakeup.signal()
             } catch { refusal = error.message }
             state.withLock { state in
-                guard state.requesting[action.gid] == action else { return }
-                (state.requesting[action.gid], state.refusals[action.gid]) = (nil, refusal)
+                if state.requesting.last(where: { $0.gid == action.gid }) == action {
+                    state.refusals[action.gid] = refusal
+                }
+                state.requesting.removeAll { $0 == action }
             }
         }
+    }
+
+    private func add(_ id: UInt64, at address: String, to gid: GroupID, leader: String) async throws(ClientError) {
+        for attempt in 1...Self.addAttempts {
+            do throws(ClientError) {
+                _ = try await nodes.change(.add(id: id, address: address), of: gid, at: leader)
+                return
+            } catch {
+                guard error.code == .unavailable, attempt < Self.addAttempts else { throw error }
+                try? await Task.sleep(for: Self.addRetryDelay)
+            }
+        }
+    }
+
+    private func check(_ gid: GroupID, at leader: String, in map: ShardMap) async -> ReplicaPlan.CheckResult {
+        do {
+            if gid == .controller {
+                return try await controller.uncheckedMembers().map { .agree(unchecked: $0) } ?? .differ
+            }
+            let party = Party(clusterID: map.clusterID, gid: gid, identity: map.groups[gid]?.identity ?? [])
+            let result = try await nodes.check(party, at: leader, trustsNode: false)
+            return result.mismatches.isEmpty ? .agree(unchecked: result.unchecked) : .differ
+        } catch { return .failed((error as? ClientError)?.message ?? reason(of: error)) }
     }
 }

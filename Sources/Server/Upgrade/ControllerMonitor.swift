@@ -78,6 +78,17 @@ final class ControllerMonitor: Sendable {
         }
     }
 
+    /// Compares the replicas now. Returns the members that reported no state at the leader's index, or `nil` if some differ.
+    func uncheckedMembers() async throws -> [ReplicaID]? {
+        let members: [Member] = node.fellows
+        var check: ControllerCheck = try await compareReplicas()
+        for _ in 1..<Self.catchUpAttempts where !check.missing.isEmpty && !check.replicasDiffer {
+            try await Task.sleep(for: .milliseconds(Self.retryDelay))
+            check = try await compareReplicas()
+        }
+        return check.replicasDiffer ? nil : members.filter { check.missing.contains($0.address) }.map(\.id)
+    }
+
     /// Returns the number of the new map.
     func rebuildMap(lost: Set<GroupID>) async throws -> UInt64 {
         let term: Term = node.host?.status.term ?? 0

@@ -1,6 +1,6 @@
 internal import RaftLog
 
-/// The scopes in which one replica has seen copies differ without a majority. They raise an alarm that pauses placement.
+/// The scopes in which one replica has seen copies differ without a majority. Their alarm pauses the group's placement.
 package struct Disputes: Sendable {
     /// Readable copies differ.
     private var conflicts: Set<CheckScope> = []

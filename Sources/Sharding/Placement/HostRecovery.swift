@@ -44,12 +44,14 @@ package struct HostRecovery: Sendable {
         registry.groups.filter { $0.isJoined && !$0.members.isEmpty && $0.replicas.allSatisfy(isLost) }
     }
 
-    /// A voter that the registry does not know counts as a survivor.
+    /// A voter that the registry does not know counts as a survivor, unless it has an address of a lost host.
     ///
     /// - Parameter memberships: the voters' addresses by ID, as the replica has applied them and at the end of its log.
     package func verdict(on replica: ManagedReplica, memberships: [[UInt64: String]]) -> Verdict {
         let survivors = memberships.map { voters in
-            voters.filter { registry[group: replica.gid]?[replica: $0.key].map(isLost) != true }
+            voters.filter { id, address in
+                !(registry[group: replica.gid]?[replica: id].map(isLost) ?? isOnLostHost(address))
+            }
         }
         if zip(survivors, memberships).allSatisfy({ 2 * $0.count > $1.count }) { return .keepsQuorum }
         let others = Set(survivors.joined().filter { $0.key != replica.id }.map(\.value))
@@ -62,6 +64,10 @@ package struct HostRecovery: Sendable {
     package func isServing(_ host: HostIdentity) -> Bool {
         guard let theirs = host.registry, theirs.id == registry.id else { return false }
         return (registry.replicas(on: host.id) + theirs.replicas(on: host.id)).contains { $0.state != .joining }
+    }
+
+    private func isOnLostHost(_ address: String) -> Bool {
+        registry.hosts.contains { lost.contains($0.id) && $0.owns(address) }
     }
 
     private func isLost(_ replica: ManagedReplica) -> Bool { replica.host.map(lost.contains) == true }

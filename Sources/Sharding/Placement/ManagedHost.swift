@@ -31,6 +31,12 @@ package struct ManagedHost: Sendable, Equatable, Codable {
         return one.numericHost == other.numericHost && abs(one.port - other.port) < portSpan
     }
 
+    /// Whether the address is among those of its replicas.
+    func owns(_ replicaAddress: String) -> Bool {
+        guard let base = Address(address), let other = Address(replicaAddress) else { return false }
+        return base.host == other.host && (1...Self.portSpan).contains(other.port - base.port)
+    }
+
     mutating func takeAddress(avoiding used: Set<String>) -> String? {
         guard let base = Address(address) else { return nil }
         for _ in 0..<Self.replicasMax {

@@ -32,6 +32,8 @@ final class ManagedHosts {
         let life: UInt64
         let term: Term
         var planner: ReplicaPlanner
+        /// For each group, the process that runs its consistency check.
+        var checking: [GroupID: (node: Int, life: UInt64)] = [:]
     }
 
     static let replicas: Int = 3
@@ -95,7 +97,7 @@ final class ManagedHosts {
     var timing: ReplicaPlanner.Timing {
         var timing = ReplicaPlanner.Timing()
         (timing.hostTimeout, timing.settleTime, timing.joinTimeout, timing.backoff) = (800, 800, 4_000, 200...2_000)
-        (timing.balanceInterval, timing.coolDown) = (1_500, 3_000)
+        (timing.balanceInterval, timing.coolDown, timing.checkValidity) = (1_500, 3_000, 4_000)
         return timing
     }
 }

@@ -2,6 +2,7 @@ internal import Bytes
 internal import Engines
 internal import FlotillaPlacement
 internal import FlotillaSharding
+internal import FlotillaTransfer
 internal import Keyspace
 internal import RaftLog
 
@@ -119,6 +120,10 @@ extension World {
         try checkHealth(stored, map, statuses, on: node)
         try checkSpace(for: plan.registry, after: stored, statuses, on: node)
         for action in plan.actions {
+            if case .check(let replicas) = action.kind {
+                compare(replicas, of: action.gid, at: action.leader, for: node)
+                continue
+            }
             try checkStalledRemoval(action, statuses)
             // Some requests arrive after the controller has moved on.
             queue.schedule(
@@ -185,6 +190,31 @@ extension World {
         return status
     }
 
+    /// Runs a consistency check on the group's leader. The controller's replicas count as equal.
+    private mutating func compare(_ replicas: [UInt64], of gid: GroupID, at address: String, for controller: Int) {
+        guard gid != .controller else { return record(.agree(unchecked: []), of: replicas, in: gid, on: controller) }
+        if let (node, life) = managed.planners[controller]?.checking[gid], nodes[node].isUp, nodes[node].life == life {
+            return
+        }
+        guard !isEnding, let leader = nodesByAddress[address], nodes[leader].isUp, let process = nodes[leader].process,
+            let comparer = process.moves?.source.comparer
+        else { return }
+        managed.planners[controller]?.checking[gid] = (leader, nodes[leader].life)
+        process.scheduler.spawn {
+            let result: ReplicaPlan.CheckResult
+            do {
+                let pass = try await comparer.check()
+                result = pass.mismatches.isEmpty ? .agree(unchecked: pass.silent.map(\.rawValue)) : .differ
+            } catch { result = .failed("\(error)") }
+            process.scheduler.emit { world, _ in world.record(result, of: replicas, in: gid, on: controller) }
+        }
+    }
+
+    private func record(_ result: ReplicaPlan.CheckResult, of replicas: [UInt64], in gid: GroupID, on controller: Int) {
+        managed.planners[controller]?.checking[gid] = nil
+        managed.planners[controller]?.planner.record(result, of: replicas, in: gid, now: now)
+    }
+
     /// Includes the checks of `Node.change`.
     private mutating func perform(_ action: ReplicaPlan.Action) {
         guard !isEnding, let leader = nodesByAddress[action.leader], nodes[leader].group == action.gid,
@@ -208,6 +238,7 @@ extension World {
             else { return }
             post(.change(.replace(node.id, address: address, incarnation: node.incarnation)), to: leader)
         case .compact(let address): return compact(at: address)
+        case .check: return
         case .transferLeadership(let id): return post(.transfer(ReplicaID(id)), to: leader)
         }
         note(leader, "\(action.kind)")

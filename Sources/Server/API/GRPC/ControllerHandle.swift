@@ -52,6 +52,11 @@ package struct ControllerHandle: Sendable {
     /// False during a `controllerMismatch` alarm, and for a map that a repair has replaced.
     package func isVerified(_ map: ShardMap) -> Bool { service.monitor.isVerified(map) }
 
+    /// Compares the controller's replicas. Returns the IDs of those that did not take part, or `nil` if some differ.
+    package func uncheckedMembers() async throws -> [UInt64]? {
+        try await service.monitor.uncheckedMembers()?.map(\.rawValue)
+    }
+
     /// Throws `busy` if the record does not follow the stored revision.
     package func store(
         _ record: HostsRecord, joining: [GroupID: [String]], leaving: [GroupID], placing: ShardPlacement?

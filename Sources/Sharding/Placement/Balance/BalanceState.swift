@@ -14,6 +14,7 @@ struct BalanceState: Sendable {
     /// A change of these starts a pass at once, and ends all cool-downs.
     struct Topology: Equatable, Sendable {
         let hosts: [HostID]
+        let groupsMax: Int
         let replicas: Int
         let weights: [GroupID: GroupWeight]
         let isPlacedBySize: Bool
@@ -34,6 +35,8 @@ struct BalanceState: Sendable {
     var isAdjusting: Bool = false
     /// The current pass has started a move.
     var isMoving: Bool = false
+    /// Until then, a drain waits for surplus groups to be dissolved. Progress extends it.
+    var dissolvingUntil: UInt64 = 0
     /// The obstacles that the last pass has found.
     var waits: [String] = []
     var events: [Event: UInt64] = [:]
@@ -48,8 +51,8 @@ struct BalanceState: Sendable {
         events[.migratedAgain(shard)] != nil || (!isMoving && events[.migrated(shard)] != nil)
     }
 
-    mutating func observe(_ current: Topology, _ map: ShardMap, coolDown: UInt64, now: UInt64) {
-        events = events.filter { now < $1 + coolDown }
+    mutating func observe(_ current: Topology, _ map: ShardMap, _ timing: ReplicaPlanner.Timing, now: UInt64) {
+        events = events.filter { now < $1 + timing.coolDown }
         for (shard, old) in zip(map.shardIDs, rows) where old.epoch != map[shard].epoch && hasData(shard) {
             let arrival: Event = events[.migrated(shard)] == nil ? .migrated(shard) : .migratedAgain(shard)
             events[old.gid == map[shard].gid ? .migrationFailed(shard) : arrival] = now
@@ -60,5 +63,6 @@ struct BalanceState: Sendable {
         // A controller election alone changes no topology.
         isAdjusting = previous != nil || map.isBalancePending
         (nextPass, nextMeasurement, waits, events) = (0, 0, [], [:])
+        dissolvingUntil = now + timing.joinTimeout
     }
 }

@@ -54,7 +54,7 @@ extension PlanningRound {
         // The disks and voters of a hand-run group are unknown, so it gets shards only after a change such as its join.
         let targets = ready.subtracting(surplusGroups + (balance.isAdjusting ? [] : handRun))
         if isQuiet { reclaimSpace(in: complete) }
-        if isQuiet { balanceBytes(among: complete, targets: targets) }
+        if isQuiet, !awaitsDeadHost { balanceBytes(among: complete, targets: targets) }
         if isQuiet, map.isBalancePending, ready.isSuperset(of: map.openGroups) { spreadEmptyShards(over: targets) }
         guard isQuiet else { return }
         if plan.placement != nil { plan.registry.updateDataShares(groupBytes) }
@@ -88,11 +88,11 @@ extension PlanningRound {
         let surplus = surplusGroups
         let healthy = idle.filter { planner.views[$0.gid]?.healthy($0.members).count == wanted }.map(\.gid)
         let targets = map.openGroups.filter { healthy.contains($0) && !surplus.contains($0) }
-        for source in surplus where isQuiet && planner.views[source] != nil {
+        for source in surplus where isQuiet && isChangeable(source) {
             let shards = map.shardIDs.filter { map[$0].gid == source }
             if shards.isEmpty, awaitSettledHosts("group \(source)") {
                 guard !isHeld else { return note("group \(source)", "it leaves the shard map after the backup") }
-                plan.leaving = [source]
+                (plan.leaving, balance.dissolvingUntil) = ([source], now + planner.timing.joinTimeout)
                 return note("group \(source)", "leaving the shard map")
             }
             var (moves, bytes, counts) = ([PlannedMove](), groupBytes, shardCounts)
@@ -115,6 +115,7 @@ extension PlanningRound {
             }
             start(moves)
         }
+        if isQuiet { balance.dissolvingUntil = 0 }
     }
 
     private mutating func balanceBytes(among complete: [ManagedGroup], targets: Set<GroupID>) {
@@ -124,7 +125,7 @@ extension PlanningRound {
         var cause: String?
         func allows(_ move: PlannedMove, after earlier: [PlannedMove]) -> Bool {
             guard plan.placement != nil, targets.contains(move.to), balance.hasData(move.shard),
-                planner.views[move.from] != nil || registry[group: move.from] == nil,
+                isChangeable(move.from) || registry[group: move.from] == nil,
                 !map.movedByOperator.contains(move.shard), !balance.isCoolingDown(move.shard),
                 disks.keepsFaultTolerance(move)
             else { return false }

@@ -12,7 +12,7 @@ extension PlanningRound {
 
     /// The group holds no data, because it has never served or the operator has given it up, and it does not respond.
     private func isVacant(_ group: ManagedGroup) -> Bool {
-        map.groups[group.gid]?.hasReported == false && hasTimedOut(group)
+        map.groups[group.gid]?.hasReported == false && hasTimedOut(group) && planner.disputes[group.gid] == nil
     }
 
     /// Ends a group that has left the shard map, or that failed before joining it. Returns false for all others.
@@ -25,7 +25,7 @@ extension PlanningRound {
             if group.isJoined { return false }
         } else if !group.isJoined {
             let failed = group.replicas.filter { $0.state == .initial && report(of: $0)?.condition == .failed }
-            let isSurplus = map.openGroups.count >= groupsMax && lacksHost(group)
+            let isSurplus = map.openGroups.count >= groupCount(forHosts: expectedHosts.count) && lacksHost(group)
             let isUnneeded = !map.groups.isEmpty && (usableHosts.count < wanted || isSurplus) && areHostsSettled
             guard hasTimedOut(group) || !failed.isEmpty || isUnneeded else { return false }
             failedHosts += failed.compactMap(\.host)
@@ -62,19 +62,42 @@ extension PlanningRound {
         return !plan.leaving.isEmpty || !map.moves.isEmpty
     }
 
-    private var groupsMax: Int { groupCount(forHosts: expectedHosts.count) }
+    /// Dead hosts count, because only the operator makes the cluster smaller. A wiped host counts once.
+    var groupsMax: Int {
+        groupCount(forHosts: Set(registry.hosts.filter { $0.state == .active }.map(\.address)).count)
+    }
+
+    /// The cluster keeps a group for a dead host that no new host has replaced.
+    var awaitsDeadHost: Bool { groupCount(forHosts: expectedHosts.count) < min(groupsMax, map.openGroups.count) }
+
+    /// The surplus groups, unless dissolving has stopped advancing. A drain then moves their replicas instead.
+    mutating func groupsBeingDissolved() -> [GroupID] {
+        let surplus = plan.placement == nil ? [] : surplusGroups.filter { planner.disputes[$0] == nil }
+        let isCopying = registry.groups.contains { group in
+            !surplus.contains(group.gid) && isChangeable(group.gid) && group.joining.contains { !isShortOfSpace($0) }
+        }
+        let isAdvancing = isCopying || !map.moves.isEmpty || plan.actions.contains(where: \.isCheck)
+        if isAdvancing || isHeld || registry.isPaused { balance.dissolvingUntil = now + planner.timing.joinTimeout }
+        return now < balance.dissolvingUntil ? surplus : []
+    }
 
     /// The groups to dissolve, the cheapest first. A group with a pinned shard or a weight is the operator's choice.
     var surplusGroups: [GroupID] {
         let (open, limit) = (map.openGroups.filter { registry[group: $0] != nil }, groupsMax)
         guard open.count > limit, !hasAdoptedGroupNodes else { return [] }
         let (pinned, chosen) = (Set(map.pinned.map(map.destination)), Set(map.movedByOperator.map(map.destination)))
-        func cost(_ gid: GroupID) -> (Int, Double, Double, UInt64) {
+        func cost(_ gid: GroupID) -> (Int, Double, Double, Int, Double, UInt64) {
             let bytes = groupsWithData.contains(gid) ? groupBytes[gid, default: 0] : 0
-            return (limit > 1 && chosen.contains(gid) ? 1 : 0, bytes, shardCounts[gid, default: 0], ~gid.rawValue)
+            // The data on draining hosts is copied whether or not its group remains.
+            let kept = registry[group: gid]?.staying.count { host(of: $0)?.state == .active } ?? 0
+            return (
+                limit > 1 && chosen.contains(gid) ? 1 : 0, bytes * Double(kept), bytes, kept,
+                shardCounts[gid, default: 0], ~gid.rawValue
+            )
         }
         let candidates = open.filter { !pinned.contains($0) && map.groups[$0]?.weight == .one }
-        return Array(candidates.sorted { cost($0) < cost($1) }.prefix(open.count - limit))
+        let ranked = candidates.map { (gid: $0, cost: cost($0)) }.sorted { $0.cost < $1.cost }
+        return ranked.prefix(open.count - limit).map(\.gid)
     }
 
     /// New groups join together, so that each shard migrates once. Returns false if all of them lack a host.

@@ -24,7 +24,7 @@ extension PlanningRound {
             note(group.name, "updating its replicas")
             return true
         }
-        return removeMember(of: group, view) || addMember(of: group, view) || chooseSurplus(of: &group, view)
+        return removeMember(of: group, view) || addMembers(of: group, view) || chooseSurplus(of: &group, view)
     }
 
     private func canForget(_ replica: ManagedReplica) -> Bool {
@@ -101,7 +101,9 @@ extension PlanningRound {
                 ? .retired : .leaving
         case .abandoned: return member.map { $0.isVoter ? .leaving : .abandoned } ?? .deletable
         case .retired:
-            let isComplete = member == nil && view.healthy(group.members).count >= wanted
+            // A group with surplus members may still await its consistency check.
+            let isComplete =
+                member == nil && group.members.count == wanted && view.healthy(group.members).count == wanted
             return isComplete && report(of: replica) != nil ? .deletable : .retired
         case .member, .deletable: return replica.state
         }
@@ -128,7 +130,7 @@ extension PlanningRound {
 
     private mutating func removeMember(of group: ManagedGroup, _ view: GroupView) -> Bool {
         let unwanted = view.members.filter { member in
-            // A delayed request can add a replica that has been deleted since.
+            // It was set aside, or a delayed request has added a replica that has been deleted since.
             guard let replica = group[replica: member.id] else { return !member.isActive && isManaged(member.address) }
             return [.leaving, .abandoned, .retired, .deletable].contains(replica.state)
         }
@@ -148,25 +150,26 @@ extension PlanningRound {
         return true
     }
 
-    private func isManaged(_ address: String) -> Bool {
-        guard let address = Address(address) else { return false }
-        return registry.hosts.compactMap { Address($0.address) }.contains {
-            $0.host == address.host && (1...ManagedHost.portSpan).contains(address.port - $0.port)
-        }
+    private func isManaged(_ address: String) -> Bool { registry.hosts.contains { $0.owns(address) } }
+
+    private mutating func addMembers(of group: ManagedGroup, _ view: GroupView) -> Bool {
+        // A sole voter waits only for the learners that it knows, so it gets them together.
+        let haveStarted = group.joining.allSatisfy { hasStarted($0) || view[$0.id] != nil }
+        for replica in group.joining { add(replica, to: group, view, mayRequest: haveStarted || !view.hasSoleVoter) }
+        return !group.joining.isEmpty
     }
 
-    private mutating func addMember(of group: ManagedGroup, _ view: GroupView) -> Bool {
-        guard let replica = group.replicas.first(where: { $0.state == .joining }) else { return false }
+    private func hasStarted(_ replica: ManagedReplica) -> Bool { status(of: replica)?.role ?? .unknown != .unknown }
+
+    private mutating func add(_ replica: ManagedReplica, to group: ManagedGroup, _ view: GroupView, mayRequest: Bool) {
         let purpose = group[replica: replica.replaces].map { " to replace the one on \(place(of: $0))" } ?? ""
         let text = "adding a replica on \(place(of: replica))\(purpose)"
-        guard let status = status(of: replica), status.role != .unknown else {
-            note(group.name, "\(text): starting")
-            return true
+        guard let status = status(of: replica), hasStarted(replica), mayRequest else {
+            return note(group.name, "\(text): starting")
         }
         if view[replica.id] == nil { request(.add(id: replica.id, address: replica.address), view) }
         if status.isShortOfSpace {
-            wait(group.name, "\(text): its disk has too little space; free some, or add a host")
-            return true
+            return wait(group.name, "\(text): its disk has too little space; free some, or add a host")
         }
         var progress = ""
         if let copy = status.rebuild, copy.bytesPerSecond > 0 {
@@ -176,7 +179,6 @@ extension PlanningRound {
                 ", \(copy.copiedBytes >> 20) of about \(copy.totalBytes >> 20) MiB, \(rate) MiB/s, \(seconds) s left"
         }
         note(group.name, "\(text): catching up\(progress)")
-        return true
     }
 
     private mutating func chooseSurplus(of group: inout ManagedGroup, _ view: GroupView) -> Bool {
@@ -201,6 +203,14 @@ extension PlanningRound {
         let others = group.members(except: surplus)
         // Unverified snapshots may stay unverified for as long as a lost voter could still contradict them.
         let keepsQuorum = 2 * others.count { view[$0.id]?.isActive == true } > others.count
+        // A replacement brings a copy that a quorum has confirmed. Any other removal leaves fewer copies.
+        let shrinks = members.count > wanted + 1 || members.allSatisfy { $0.replaces == nil }
+        // Unverified snapshots may repeat their sender's damage, so the lost replica may have the only intact copy.
+        // No check can succeed before it has left.
+        let mayBeOnlyCopy =
+            isLost(surplus) && (shrinks || view.healthy(others).count < 2)
+            && others.contains { status(of: $0)?.alarms.contains { $0.kind == .unverifiedSnapshot } == true }
+        if shrinks, !mayBeOnlyCopy, !awaitCheck(of: group, view) { return true }
         guard isLost(surplus) ? keepsQuorum : mayLeave(surplus, group, view) else {
             explainStay(of: surplus, in: group, view)
             return true
@@ -210,6 +220,8 @@ extension PlanningRound {
             failedHosts.append(host)
         }
         group[replica: surplus.id]?.state = .leaving
+        // Hosts set aside the directory of a replica that is not in the registry.
+        if mayBeOnlyCopy, host(of: surplus).map(isGone) == false { group[replica: surplus.id] = nil }
         for member in members { group[replica: member.id]?.replaces = nil }
         note(group.name, "removing the replica on \(place(of: surplus))")
         return true

@@ -10,13 +10,16 @@ extension PlanningRound {
     /// Free space that a host needs beyond the size of a new replica.
     private static let spareBytes: ClosedRange<UInt64> = (64 << 20)...(1_536 << 20)
 
-    /// Only groups with data count. One without a leader makes no progress and must not block the others.
+    /// Only groups with data count. One that is paused or has no leader makes no progress and must not block the others.
     private var mayRebuild: Bool {
         let running = registry.groups.count { group in
-            group.isJoined && planner.views[group.gid] != nil && group.replicas.contains { $0.state == .joining }
+            group.isJoined && isChangeable(group.gid) && !group.joining.isEmpty
         }
-        return running < max(2, usableHosts.count / 10)
+        return running < concurrencyMax
     }
+
+    /// The group has a leader and no dispute.
+    func isChangeable(_ gid: GroupID) -> Bool { planner.views[gid] != nil && planner.disputes[gid] == nil }
 
     /// No host has just appeared, and none with replicas is down.
     var areHostsSettled: Bool {
@@ -30,7 +33,9 @@ extension PlanningRound {
     }
 
     /// Returns the groups that have all their replicas in good health.
-    mutating func startRepairs(of groups: [ManagedGroup]) -> [ManagedGroup] {
+    ///
+    /// - Parameter dissolving: groups whose healthy replicas stay on draining hosts.
+    mutating func startRepairs(of groups: [ManagedGroup], dissolving: [GroupID]) -> [ManagedGroup] {
         var needs: [(need: Need, healthy: Int, group: ManagedGroup, old: ManagedReplica?)] = []
         var complete: [ManagedGroup] = []
         for group in groups {
@@ -58,6 +63,7 @@ extension PlanningRound {
             } else if let replica = unhealthy.first(where: { !mustMove($0) }) {
                 explainWait(for: replica, of: group)
             } else if let moving = unhealthy.first ?? group.members.first(where: mustMove) {
+                if unhealthy.isEmpty, dissolving.contains(group.gid) { continue }
                 needs.append((.drain, healthy.count, group, moving))
             } else {
                 complete.append(group)
@@ -66,7 +72,16 @@ extension PlanningRound {
         for (need, _, group, old) in needs.sorted(by: { ($0.need, $0.healthy) < ($1.need, $1.healthy) }) {
             start(need, of: group, replacing: old)
         }
+        addSecondLearners()
         return complete
+    }
+
+    /// Two voters stop when either fails, so a sole voter gets two learners, which it promotes together.
+    private mutating func addSecondLearners() {
+        for group in registry.groups where wanted >= 3 && group.members.count == 1 && group.joining.count == 1 {
+            guard isChangeable(group.gid), let target = bestHost(for: group, replacing: nil) else { continue }
+            addReplica(to: group, on: target, replacing: nil)
+        }
     }
 
     private mutating func explainWait(for replica: ManagedReplica, of group: ManagedGroup) {
@@ -189,7 +204,7 @@ extension PlanningRound {
         if let old, convertsByReplacement(old), host(of: old)?.state == .active {
             return usableHosts.filter { $0.id == old.host }
         }
-        let taken = group.members(except: old.map(isLost) == true ? old : nil).map(\.host)
+        let taken = (group.members(except: old.map(isLost) == true ? old : nil) + group.joining).map(\.host)
         return usableHosts.filter { !taken.contains($0.id) }
     }
 
@@ -216,7 +231,7 @@ extension PlanningRound {
     }
 
     func bestHost(for group: ManagedGroup, replacing old: ManagedReplica?) -> ManagedHost? {
-        let others = group.members(except: old)
+        let others = group.members(except: old) + group.joining
         let occupied = group.replicas.filter(\.state.runs).map(\.host)
         return freeHosts(for: group, replacing: old).filter { obstacle(on: $0, for: group) == nil }.map {
             (

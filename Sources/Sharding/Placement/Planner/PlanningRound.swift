@@ -44,9 +44,9 @@ struct PlanningRound {
         usableHosts = registry.hosts.filter { $0.state == .active && planner.report(of: $0.id, now: now) != nil }
         disks = HostDisks(registry, Array(statuses.values.joined())) { planner.report(of: $0, now: now)?.freeBytes }
         let topology = BalanceState.Topology(
-            hosts: expectedHosts.map(\.id), replicas: wanted, weights: map.groups.mapValues(\.weight),
-            isPlacedBySize: map.isPlacedBySize)
-        balance.observe(topology, map, coolDown: planner.timing.coolDown, now: now)
+            hosts: expectedHosts.map(\.id), groupsMax: groupsMax, replicas: wanted,
+            weights: map.groups.mapValues(\.weight), isPlacedBySize: map.isPlacedBySize)
+        balance.observe(topology, map, planner.timing, now: now)
         for shard in map.shardIDs {
             let gid = map.destination(shard)
             guard gid != .none else { continue }
@@ -66,12 +66,14 @@ struct PlanningRound {
         return registry.hosts.filter { $0.state == .active && planner.silence(of: $0.id, now: now) < patience }
     }
 
+    /// How many groups may rebuild at a time, and how many may run a consistency check.
+    var concurrencyMax: Int { max(2, usableHosts.count / 10) }
+
     mutating func run() {
         // Clients find no group until its addresses are current, so not even an alarm delays this.
         let readdressing = registry.groups.filter { updateAddress(in: $0) }.map(\.gid)
-        if let address = planner.alarmedAddress {
-            return wait("cluster", "placement is paused by a consistency alarm on \(address); see `flotilla health`")
-        }
+        // Every decision rests on the controller's map and registry.
+        if let address = planner.disputes[.controller] { return explainDispute("cluster", on: address) }
         for replica in registry.groups.flatMap(\.replicas) where planner.unmeasured[replica.name] != nil {
             if let host = replica.host { incomingBytes[host, default: 0] += dataBytes(of: replica.gid) }
         }
@@ -82,6 +84,10 @@ struct PlanningRound {
         }
         var idle: [ManagedGroup] = []
         for var group in registry.groups where !readdressing.contains(group.gid) {
+            if let address = planner.disputes[group.gid] {
+                explainDispute(group.name, on: address)
+                continue
+            }
             let isBusy = finishPendingChange(of: &group)
             let isEmpty = group.replicas.isEmpty && group.adoptedAddresses.isEmpty
             plan.registry[group: group.gid] = isEmpty ? nil : group
@@ -89,11 +95,13 @@ struct PlanningRound {
         }
         forgetHosts()
         superviseMigrations()
+        let dissolving = groupsBeingDissolved()
         guard !registry.isPaused else { return wait("cluster", "placement is paused; run `flotilla host resume`") }
         for group in registry.groups where group.gid != .controller && map.groups[group.gid]?.isLeaving != true {
             for host in group.staying.compactMap(\.host) { load[host, default: 0] += 1 }
         }
-        let complete = startRepairs(of: idle)
+        // The replicas of a group that is being dissolved stay, or its data would move twice.
+        let complete = startRepairs(of: idle, dissolving: dissolving).filter { !dissolving.contains($0.gid) }
         let isResizing = adjustGroups()
         let isPassDue = !isResizing && preparePass()
         if isPassDue { dissolveSurplus(idle: idle) }
@@ -104,6 +112,7 @@ struct PlanningRound {
         // Memory shares change with every move, so replicas adopt only the final ones.
         let mayResize = isQuiet && awaitAssignment()
         for group in resting where !isPassDue || mayResize { permitRestart(in: group, mayResize: mayResize) }
+        if isQuiet, let gid = dissolving.first { note("group \(gid)", "it is surplus, and is dissolved next") }
         // After an election, a host that has not reported yet may still need replicas or restarts.
         if plan.activities.isEmpty,
             registry.hosts.contains(where: { $0.state != .removed && planner.contacts[$0.id] == nil && !isDown($0) })
@@ -120,6 +129,10 @@ struct PlanningRound {
             && usableHosts.allSatisfy { planner.contacts[$0.id]?.report.revision ?? 0 >= revision }
         if !isKnown { note("cluster", "collecting the hosts' reports") }
         return isKnown
+    }
+
+    private mutating func explainDispute(_ subject: String, on address: String) {
+        wait(subject, "placement is paused by a consistency alarm on \(address); see `flotilla health`")
     }
 
     mutating func note(_ subject: String, _ text: String) {
@@ -221,6 +234,7 @@ struct PlanningRound {
 
 extension ManagedGroup {
     var members: [ManagedReplica] { replicas.filter { $0.state == .member } }
+    var joining: [ManagedReplica] { replicas.filter { $0.state == .joining } }
 
     func members(except replica: ManagedReplica?) -> [ManagedReplica] { members.filter { $0.id != replica?.id } }
 

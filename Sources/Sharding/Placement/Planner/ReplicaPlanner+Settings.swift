@@ -29,7 +29,7 @@ extension ReplicaPlanner {
 
     private func problem(withReplicas count: Int, in registry: HostRegistry, now: UInt64) -> String? {
         guard count < registry.settings.replicas else { return problem(raisingTo: count, in: registry, now: now) }
-        if let alarmedAddress { return "\(alarmedAddress) has a consistency alarm; see `flotilla health`" }
+        if let address = disputes.values.min() { return "\(address) has a consistency alarm; see `flotilla health`" }
         for group in registry.groups where group.isJoined && !group.members.isEmpty {
             let healthy = views[group.gid]?.healthy(group.members).count ?? 0
             if healthy < min(count, group.members.count) {

@@ -4,7 +4,8 @@ package import Keyspace
 /// Places and heals replicas. Each term of the controller has a new planner, so an election restarts all timers.
 ///
 /// For each round, read the registry, then query the nodes at `addresses(in:)`, measure the shards if `needsSizes`, and
-/// call `plan`. Times are monotonic milliseconds. docs/internals/hosts.md gives the safety rules.
+/// call `plan`. Report the result of each `check` action. Times are monotonic milliseconds.
+/// docs/internals/hosts.md gives the safety rules.
 package struct ReplicaPlanner: Sendable {
     package struct Timing: Sendable {
         /// A host without a report for this long is down.
@@ -13,14 +14,21 @@ package struct ReplicaPlanner: Sendable {
         package var settleTime: UInt64 = 5_000
         /// A new replica or group that does not respond for this long is abandoned.
         package var joinTimeout: UInt64 = 60_000
-        /// A host on which a new replica failed gets no other for this long. The pause doubles with each failure.
+        /// The pause after a failed consistency check, and before a host on which a new replica failed gets another.
+        /// It doubles with each failure.
         package var backoff: ClosedRange<UInt64> = 5_000...600_000
+        /// A consistency check permits removals for this long.
+        package var checkValidity: UInt64 = 60_000
         /// Between checks of the balance, while the hosts and groups stay the same.
         package var balanceInterval: UInt64 = 60_000
         /// For this long, balancing does not move a shard again or move a replica back.
         package var coolDown: UInt64 = 600_000
 
         package init() {}
+
+        func pause(after previous: UInt64?) -> UInt64 {
+            previous.map { min(2 * $0, backoff.upperBound) } ?? backoff.lowerBound
+        }
     }
 
     struct Contact: Sendable {
@@ -42,8 +50,10 @@ package struct ReplicaPlanner: Sendable {
     /// Since when a group has had no healthy member.
     private(set) var unavailableSince: [GroupID: UInt64] = [:]
     private(set) var failures: [HostID: (time: UInt64, pause: UInt64)] = [:]
-    /// A replica whose mismatch alarm pauses placement.
-    private(set) var alarmedAddress: String?
+    /// For each disputed group, a replica whose mismatch alarm pauses it.
+    private(set) var disputes: [GroupID: String] = [:]
+    /// The latest check of each group that has more members than it should.
+    private(set) var checks: [GroupID: ShrinkCheck] = [:]
     private(set) var balance: BalanceState = BalanceState()
     /// As in the latest round.
     private(set) var disks: HostDisks?
@@ -92,6 +102,11 @@ package struct ReplicaPlanner: Sendable {
         balance.nextMeasurement = now + timing.balanceInterval
     }
 
+    /// - Parameter ids: the replicas of the `check` action.
+    package mutating func record(_ result: ReplicaPlan.CheckResult, of ids: [UInt64], in gid: GroupID, now: UInt64) {
+        checks[gid] = ShrinkCheck(result, of: ids, after: checks[gid], timing, now: now)
+    }
+
     /// - Parameter statuses: of the nodes of this cluster that responded.
     package mutating func plan(
         _ registry: HostRegistry, map: HeldMap, version: ClusterVersion, statuses: [NodeStatus], now: UInt64
@@ -104,10 +119,7 @@ package struct ReplicaPlanner: Sendable {
         if version.supports(.placementBySize) { round.plan.placement = ShardPlacement() }
         round.run()
         (balance, disks) = (round.balance, round.disks)
-        for host in round.failedHosts {
-            let pause = failures[host].map { min(2 * $0.pause, timing.backoff.upperBound) }
-            failures[host] = (now, pause ?? timing.backoff.lowerBound)
-        }
+        for host in round.failedHosts { failures[host] = (now, timing.pause(after: failures[host]?.pause)) }
         return round.plan
     }
 
@@ -145,9 +157,12 @@ package struct ReplicaPlanner: Sendable {
                 missingSince[replica.name] = since.map { max($0, hostStart) }
             }
         }
-        alarmedAddress = statuses.values.joined().filter { status in
-            status.alarms.contains { $0.kind == .controllerMismatch || $0.kind == .shardMismatch }
-                && views[status.gid]?.ignoresAlarm(of: status.id) != true
-        }.map(\.address).min()
+        disputes = statuses.compactMapValues { responses in
+            responses.filter { status in
+                status.alarms.contains { $0.kind == .controllerMismatch || $0.kind == .shardMismatch }
+                    && views[status.gid]?.ignoresAlarm(of: status.id) != true
+            }.map(\.address).min()
+        }
+        checks = checks.filter { registry[group: $0.key]?.members.count ?? 0 > registry.settings.replicas }
     }
 }
