@@ -30,6 +30,13 @@ package struct LogTail: Sendable {
         return runs.last { $0.first <= index }?.term
     }
 
+    /// The first position of each term that exceeds the previous one by at least `gap`.
+    func termStarts(afterSkipping gap: Term) -> [LogPosition] {
+        zip(runs, [base.term] + runs.map(\.term)).filter { $0.term >= $1 + gap }.map { run, _ in
+            LogPosition(index: run.first, term: run.term)
+        }
+    }
+
     /// The newest position at or before `index` whose term is at most `term`: where a conflict search goes on.
     package func newestPosition(atMost index: LogIndex, term: Term) -> LogPosition {
         var candidate = min(index, last.index)

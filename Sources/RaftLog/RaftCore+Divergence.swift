@@ -4,6 +4,7 @@ internal import Bytes
 /// a leader with others that have missed the same entries. Raft's own rules assume that this cannot happen.
 extension RaftCore {
     private static let skippedTerms: Range<Term> = 16..<1_024
+    private static let forkPointsMax: Int = 8
 
     /// The term for a campaign that has won its pre-vote.
     ///
@@ -15,6 +16,19 @@ extension RaftCore {
             term > BootstrapRecord.position.term
         else { return term + 1 }
         return term + Term.random(in: Self.skippedTerms, using: &random)
+    }
+
+    /// Call it before the log is compacted through this index.
+    mutating func keepForkPoints(through index: LogIndex) {
+        forkPoints += log.termStarts(afterSkipping: Self.skippedTerms.lowerBound).filter { $0.index <= index }
+        forkPoints.removeFirst(max(0, forkPoints.count - Self.forkPointsMax))
+    }
+
+    /// A snapshot would replace another history unnoticed. Empty appends let the follower compare its log first.
+    mutating func sendForkPoints(to peer: ReplicaID, after match: LogIndex) {
+        for position in forkPoints where position.index > match {
+            send(.append(previous: position, entries: [], commit: 0), to: peer)
+        }
     }
 
     /// Whether a log that has an entry at this position lacks an entry that is committed here.

@@ -319,10 +319,7 @@ extension RaftCore {
     }
 
     private mutating func needSnapshot(_ peer: ReplicaID, _ follower: inout Progress) {
-        // The snapshot would replace another history unnoticed. An empty append lets the follower compare first.
-        if follower.match == 0 {
-            send(.append(previous: LogPosition(index: openingIndex, term: term), entries: [], commit: 0), to: peer)
-        }
+        sendForkPoints(to: peer, after: follower.match)
         follower.become(.snapshot, next: follower.next)
         output.neededSnapshots.append(peer)
     }
@@ -420,6 +417,7 @@ extension RaftCore {
     /// Forgets the log up to `index`.
     mutating func compact(through index: LogIndex) {
         invariant(index <= applied, "compaction at \(index) beyond what is applied (\(applied))")
+        keepForkPoints(through: index)
         log.compact(through: index)
     }
 }

@@ -145,6 +145,9 @@ public struct RaftCore: Sendable {
     /// their only copy. It ignores all messages and snapshots, and never campaigns.
     public internal(set) var contradictsLeader: Bool = false
 
+    /// Compacted entries at which a second history may have begun, because their election skipped terms.
+    var forkPoints: [LogPosition] = []
+
     /// Indexes of membership entries that are in the log and not applied.
     package var unappliedMemberships: [LogIndex] = []
 

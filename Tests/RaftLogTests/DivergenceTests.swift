@@ -28,7 +28,8 @@ import Testing
 
     @Test func itStopsBeforeASnapshotReplacesItsLog() throws {
         let group = try secondHistory(writes: 30_000)
-        try group.run(for: 1_000)
+        // The new leader's term begins after the lost writes.
+        try group.transferLeadership()
         #expect(try #require(group.drivers[group.leader!]).core.firstIndex > 202)
         group.start(1, term: 2, log: lostLog(term: 2), applied: 201)
         try group.run()

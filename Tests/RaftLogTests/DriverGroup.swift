@@ -40,6 +40,11 @@ final class DriverGroup {
         try run(for: 100)
     }
 
+    func transferLeadership() throws {
+        _ = drivers[leader!]!.handOver()
+        try run(for: 1_000)
+    }
+
     func run(for duration: Milliseconds = 10_000) throws {
         for _ in 0..<duration / 10 {
             now += 10

@@ -64,6 +64,7 @@ final class ManagedHosts {
     var lostWrites: [Int: LogIndex] = [:]
     /// The new directory names of those that have noticed it.
     var diverged: [Int: String] = [:]
+    var missingFromMap: (gid: GroupID, until: UInt64)?
     /// Nodes whose hosts are destroyed.
     var destroyed: Set<Int> = []
     /// When the operator first saw each problem, or last acted on it.

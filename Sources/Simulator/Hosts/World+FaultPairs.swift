@@ -6,7 +6,7 @@ internal import RaftLog
 
 /// Listed in the order in which two of them happen. In the other order, some pairs would destroy every intact copy.
 enum PairedFault: Int, CaseIterable, Sendable, Codable {
-    case silentDamage, oldDiskCopy, lostHost, restartDuringDispute, replicaCount
+    case silentDamage, oldDiskCopy, lostHost, restartDuringDispute, replicaCount, damagedMap
 
     /// Consecutive seeds cover all pairs.
     static func pair(for seed: UInt64) -> [PairedFault] {
@@ -15,9 +15,17 @@ enum PairedFault: Int, CaseIterable, Sendable, Codable {
     }
 }
 
+extension World.Options {
+    /// A restarted replica knows no fork in its compacted log, so these runs keep their logs.
+    var restartsAfterFork: Bool {
+        faultPair.first == .oldDiskCopy && [.lostHost, .restartDuringDispute].contains(faultPair[1])
+    }
+}
+
 /// The scenario `fault-pairs`: a second fault happens while the first is being repaired.
 extension World {
     private static let pairPollInterval: UInt64 = 50
+    private static let mapRepairTime: UInt64 = 2_000
 
     var pairsFaults: Bool { !options.faultPair.isEmpty }
     var liveMachines: [ManagedHosts.Machine] { managed.machines.filter { !$0.isDestroyed } }
@@ -47,6 +55,7 @@ extension World {
         case .lostHost: try loseAnyHost()
         case .restartDuringDispute: try provokeDispute()
         case .replicaCount: changeReplicaCount()
+        case .damagedMap: damageMap()
         }
         try next(&self)
     }
@@ -107,6 +116,22 @@ extension World {
         managed.changes.append(.configure(replicas: count, replaceAfterSeconds: nil, mayLower: true))
         guard count == 1, chance(50) else { return }
         managed.changes += liveMachines.shuffled(using: &random).dropFirst().map { .drain(host: $0.report.id) }
+    }
+
+    /// The planner reads a map without one group, until the comparison of the controller's replicas would repair it.
+    private mutating func damageMap() {
+        guard let gid = expectedGroups.filter({ $0 != .controller }).randomElement(using: &random) else { return }
+        managed.missingFromMap = (gid, until: now + delay(Self.mapRepairTime))
+    }
+
+    func mapForPlanner(_ intact: ShardMap) -> ShardMap {
+        guard let (gid, end) = managed.missingFromMap, now < end else { return intact }
+        var map = intact
+        map.groups[gid] = nil
+        for shard in map.shards.indices where map.shards[shard].gid == gid {
+            map.shards[shard].gid = map.groups.keys.min() ?? .none
+        }
+        return map
     }
 
     /// `flotilla group check`.

@@ -41,7 +41,8 @@ extension World {
                 return world.store(world.managed.registry, on: node)
             }
             try world.observe(stored)
-            try then(&world, stored, HeldMap(map: map, hold: ControllerMachine.hold(layout: layout, in: view)))
+            let hold = try ControllerMachine.hold(layout: layout, in: view)
+            try then(&world, stored, HeldMap(map: world.mapForPlanner(map), hold: hold))
         }
     }
 

@@ -76,8 +76,8 @@ extension World.Options: RunOptions {
             faultPair = PairedFault.pair(for: seed)
             // Raft does not tolerate an old disk copy, so the checkers can follow only a fork that the scenario controls.
             let forks = faultPair.contains(.oldDiskCopy)
-            hosts = forks ? 3 : 3 + Int(seed / 10 % 3)
-            (faultyTime, healingTime) = (forks || seed / 10 % 2 == 0 ? 1_000 : 15_000, 45_000)
+            hosts = forks ? 3 : 3 + Int(seed / 15 % 3)
+            (faultyTime, healingTime) = (forks || seed / 15 % 2 == 0 ? 1_000 : 15_000, 45_000)
             return true
         }
         if scenario == "host-recovery" {
