@@ -36,7 +36,8 @@ extension World {
     /// A target's log has activated a shard: a quorum has it, and it is what was frozen.
     mutating func checkActivation(_ shard: ShardEpoch, _ activation: Activation, _ node: Int) throws {
         let name = nodes[node].name
-        if activation.hashes != frozen[shard], !silentDamage.isAccepted {
+        if silentDamage.isAccepted, shard.shard == silentDamage.shard { frozen[shard] = activation.hashes }
+        if activation.hashes != frozen[shard] {
             try violate("\(name) activates \(shard) with other contents than were frozen")
         }
         guard let replica = nodes[node].shell as? SimulatedReplica<GroupMachine> else { return }
