@@ -7,14 +7,17 @@ extension HostListing {
         let waits = overview.activities.filter(\.waiting).map {
             HealthProblem(.placementWaiting, $0.subject, $0.text, remedy: remedy)
         }
-        return overview.hosts.flatMap(problems(of:)) + waits + backupProblems(now: now)
+        return overview.hosts.flatMap { directoryProblems(of: $0) + outageProblems(of: $0) } + waits
+            + backupProblems(now: now)
     }
 
-    private func problems(of host: HostOverview.Host) -> [HealthProblem] {
+    private func directoryProblems(of host: HostOverview.Host) -> [HealthProblem] {
+        (host.setAside ?? []).map { Self.setAside($0, on: "host \(host.address)") }
+    }
+
+    private func outageProblems(of host: HostOverview.Host) -> [HealthProblem] {
+        guard host.status == .down || host.status == .dead else { return [] }
         let subject = "host \(host.address)"
-        guard host.status == .down || host.status == .dead else {
-            return (host.setAside ?? []).map { Self.setAside($0, on: subject) }
-        }
         // It has restarted on an empty directory, so only its replicas are missing.
         guard self.host(at: host.address)?.id == host.id else { return [] }
         let (text, removal) = ("it is \(host.status.rawValue)", "run `flotilla host remove \(host.id)`")

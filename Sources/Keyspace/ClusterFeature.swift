@@ -65,6 +65,8 @@ package enum ClusterFeature: CaseIterable, Sendable {
     case putVersions
     /// Interests have an owner and can be released, and each one loses its history separately.
     case fairWatches
+    /// The registry has each group's fork points, and each host's diverged directories.
+    case forkRecords
 
     /// The cluster version that introduced the feature.
     package var version: ClusterVersion {
@@ -77,6 +79,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .collectionMaintenance, .scriptBatches, .wakeBatches, .keyspaceNotifications: .v4
         case .shardClockRestarts, .placementBySize, .hostSettings, .compressedArchives, .backupChecks: .v5
         case .renewals, .putVersions, .fairWatches: .v5
+        case .forkRecords: .v6
         }
     }
 
@@ -118,6 +121,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .renewals: "a renewal"
         case .putVersions: "the version of a put"
         case .fairWatches: "releasing a watched key"
+        case .forkRecords: "recording fork points"
         }
     }
 }

@@ -129,6 +129,8 @@ public struct NodeStatus: Sendable, Equatable {
     /// The group's log time, in Unix milliseconds; 0 if it doesn't say.
     public var logTimeMs: UInt64 = 0
     public var members: [Member] = []
+    /// Of a leader: those that it knows, in log order.
+    package var forkPoints: [ForkPoint] = []
     public var peers: [Peer] = []
     public var leaderChanges: UInt64 = 0
     /// Now, not since the beginning.

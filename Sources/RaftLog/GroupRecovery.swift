@@ -80,7 +80,7 @@ public struct GroupRecovery: Sendable {
     public var obstacle: Obstacle? {
         if rows.membership.members.isEmpty { return .nothingHere }
         if own == nil { return .notVoter }
-        if rows.membership.voters == [id], pendingChanges.isEmpty { return .onlyVoter }
+        if lost.isEmpty, pendingChanges.isEmpty { return .onlyVoter }
         return nil
     }
 

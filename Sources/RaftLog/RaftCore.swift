@@ -45,6 +45,8 @@ public struct RaftCore: Sendable {
         public var campaignsAtStart: Bool = false
         /// See `drawNextTerm`. Only tests that replay the paper's figures turn it off.
         package var skipsTermsAfterRestart: Bool = true
+        /// `RaftCore.forkPoints` of an earlier leader, in log order. The log and snapshots do not keep them.
+        package var forkPoints: [LogPosition] = []
         /// A known defect that is put back, for the simulator to find.
         package var plant: Plant?
 
@@ -145,8 +147,8 @@ public struct RaftCore: Sendable {
     /// their only copy. It ignores all messages and snapshots, and never campaigns.
     public internal(set) var contradictsLeader: Bool = false
 
-    /// Compacted entries at which a second history may have begun, because their election skipped terms.
-    var forkPoints: [LogPosition] = []
+    /// The configured fork points, and those that this process has compacted.
+    var knownForkPoints: [LogPosition]
 
     /// Indexes of membership entries that are in the log and not applied.
     package var unappliedMemberships: [LogIndex] = []
@@ -204,6 +206,7 @@ public struct RaftCore: Sendable {
         self.incarnation = incarnation
         self.configuration = configuration
         unappliedBytesAllowed = configuration.unappliedBytesMax
+        knownForkPoints = configuration.forkPoints
         self.random = SplitMix64(seed: seed)
         self.hardState = hardState
         self.membership = membership

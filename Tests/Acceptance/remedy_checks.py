@@ -196,6 +196,33 @@ def only_copy_of_lost_writes_is_set_aside_and_reported(engine):
         wait_healthy(cluster)
 
 
+@check(["mixed"], waits=True)
+def lost_writes_of_a_replaced_replica_are_set_aside(engine):
+    with ManagedCluster(engine).up() as cluster:
+        witness, copied, absent = lose_writes_to_an_older_copy(cluster, restart_after_copy=False)
+        for host in (copied, absent):
+            host.start()
+        cluster.run("host", "set", "--replicas", "2", "--replace-after", "1", "--force", "--timeout", "60")
+        wait_for("the removal", lambda: not next(
+            host["replicas"] for host in cluster.overview()["hosts"] if host["address"] == witness.address), 90, 0.5)
+        cluster.run("host", "set", "--replace-after", "600")
+        witness.start()
+        wait_for("the deletion", lambda: not any(name[-1].isdigit() for name in witness.replicas()), 60)
+        kept = [name for name in witness.replicas() if name.startswith("group")]
+        expect(len(kept), 1)
+        _, dump = offline("snapshot", "dump", f"{witness.directory}/replicas/{kept[0]}")
+        expect(len(re.findall(r"lost\d", dump)), 200)
+
+        def is_recorded():
+            hosts = json.loads(Path(absent.directory, "HOST").read_text())["registry"]["hosts"]
+            return kept[0] in str(hosts)
+
+        wait_for("the record", is_recorded)
+        witness.crash()
+        wait_for("the outage", lambda: problems(cluster, "emptyHostDown"), 30, 0.5)
+        require(problems(cluster, "writesMayBeLost"), "the report has ended with its host")
+
+
 @check(["lmdb"], waits=True)
 def copy_from_an_earlier_start_is_refused_without_a_controller(engine):
     with ManagedCluster(engine).up() as cluster:

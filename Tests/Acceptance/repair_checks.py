@@ -4,6 +4,7 @@ import secrets
 import signal
 import sqlite3
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 
 import grpc
@@ -91,24 +92,52 @@ def repair_of_damage_that_a_read_finds(engine):
         require_repair(node, value)
 
 
+def failures(cluster, command, keys, *arguments):
+    pipeline = redis.Redis("127.0.0.1", cluster.host.resp_port).pipeline(transaction=False)
+    for key in keys:
+        pipeline.execute_command(command, key, *(arguments or [secrets.token_hex(100)]))
+    replies = zip(keys, pipeline.execute(raise_on_error=False), strict=True)
+    return {key: str(reply) for key, reply in replies if isinstance(reply, Exception)}
+
+
+def damage_a_block(cluster):
+    """Restarts the only host with a damaged table. Returns the table's keys."""
+    old = [f"old{number}" for number in range(2000)]
+    require(not failures(cluster, "SET", old) and not failures(cluster, "HSET", ["hash"], "field", "value"), "no write")
+    cluster.run("group", "compact", "--gid", "100", "--force")
+    table = max(Path(cluster.host.stop()[1], "engine").glob("*.sst"), key=lambda path: path.stat().st_size)
+    with table.open("r+b") as file:
+        file.seek(table.stat().st_size // 2)
+        file.write(b"damage")
+    cluster.host.start()
+    return old
+
+
+@check(engines=["rocksdb"], waits=True)
+def damaged_only_replica_keeps_serving_after_a_failed_growth(engine):
+    with one_host(engine, shards=1).up() as cluster:
+        old = damage_a_block(cluster)
+        wait_for("the replica", lambda: cluster.run("kv", "put", "first", "value"))
+        for _ in range(2):
+            cluster.add_host().start()
+        cluster.run("host", "set", "--replicas", "3")
+
+        def has_given_up():
+            overview = cluster.overview()
+            states = [each["state"] for host in overview["hosts"] for each in host["replicas"] if each["groupId"]]
+            members = cluster.json("group", "member", "list", "--node", cluster.host.replica(100).address)
+            return "abandoned" in states and "joining" not in states and len(members) == 1
+
+        wait_for("the removal of the learners", has_given_up, 60, 0.5)
+        require(0 < len(failures(cluster, "APPEND", old, "+")) < 50, "more than the damaged keys have failed")
+        cluster.run("kv", "put", "last", "value")
+
+
 @check(engines=["rocksdb"])
 def damaged_block_of_the_only_replica_fails_only_its_keys(engine):
     with one_host(engine, shards=1).up() as cluster:
-        def run(command, keys, *arguments):
-            pipeline = redis.Redis("127.0.0.1", cluster.host.resp_port).pipeline(transaction=False)
-            for key in keys:
-                pipeline.execute_command(command, key, *(arguments or [secrets.token_hex(100)]))
-            replies = zip(keys, pipeline.execute(raise_on_error=False), strict=True)
-            return {key: str(reply) for key, reply in replies if isinstance(reply, Exception)}
-
-        old = [f"old{number}" for number in range(2000)]
-        require(not run("SET", old) and not run("HSET", ["hash"], "field", "value"), "a write has failed")
-        cluster.run("group", "compact", "--gid", "100", "--force")
-        table = max(Path(cluster.host.stop()[1], "engine").glob("*.sst"), key=lambda path: path.stat().st_size)
-        with table.open("r+b") as file:
-            file.seek(table.stat().st_size // 2)
-            file.write(b"damage")
-        cluster.host.start()
+        run = partial(failures, cluster)
+        old = damage_a_block(cluster)
         wait_for("the replica", lambda: cluster.run("kv", "put", "first", "value"))
         replica = cluster.host.replica(100).pid
         failed = run("SET", [f"other{number}" for number in range(2000)])

@@ -22,6 +22,7 @@ VERSION_5_PROTECTIONS = [
     "watches that other clients cannot end or crowd out",
     "lock renewals that keep the key's version",
 ]
+VERSION_6_PROTECTIONS = ["a check for lost writes before a replica is deleted"]
 PROXY = ["--resp-proxy"]
 SCRIPT = "redis.call('pexpire', KEYS[1], 90000) return redis.call('hincrby', KEYS[1], 'a', 1)"
 
@@ -80,8 +81,9 @@ def require_version_3_features(cluster):
     code, _, error = cluster.cli("kv", "delete", "k" * 481)
     require(("480 bytes" in error) == (status["activeVersion"] == 3), f"a long key: exit {code}, {error}")
     inactive = status["inactiveProtections"]
-    expected = {3: VERSION_4_PROTECTIONS + VERSION_5_PROTECTIONS, 4: VERSION_5_PROTECTIONS, 5: [], 6: []}
-    require(inactive == expected[status["activeVersion"]], f"inactive: {inactive}")
+    added = {4: VERSION_4_PROTECTIONS, 5: VERSION_5_PROTECTIONS, 6: VERSION_6_PROTECTIONS}
+    expected = [text for version, texts in added.items() if version > status["activeVersion"] for text in texts]
+    require(inactive == expected, f"inactive: {inactive}")
 
 
 def require_version_4_features(host):

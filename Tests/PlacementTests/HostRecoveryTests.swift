@@ -31,6 +31,25 @@ import Testing
         #expect(cluster.problems().isEmpty)
     }
 
+    @Test func aNewReplicaDoesNotTakeTheNameOfADivergedDirectory() {
+        var cluster = ModelCluster(hosts: 3)
+        cluster.directories["h2"] = ["group-100-3.diverged"]
+        cluster.failed = Set(cluster.registry.replicas(on: "h2").map(\.name))
+        cluster.run(40)
+        #expect(cluster.registry.replicas(on: "h2").filter { $0.gid == 100 }.map(\.id) == [4])
+    }
+
+    @Test(arguments: [0, 1] as [UInt64]) func aDisputedSoleVoterKeepsOnlyLearnersWithData(applied: UInt64) {
+        var cluster = ModelCluster(hosts: 3, replicas: 1)
+        (cluster.catchesUp, cluster.registry.settings.replicas) = (false, 3)
+        cluster.adjust = { status, _ in if status.role != .leader { status.lastApplied = applied } }
+        cluster.run(10)
+        #expect(cluster.members[100]?.count == 3)
+        cluster.disputing = ["group-100-0"]
+        cluster.run(10)
+        #expect(cluster.members[100]?.count == (applied == 0 ? 1 : 3))
+    }
+
     @Test func aGroupWhoseJoinMayBeForgottenIsNotDeleted() {
         var cluster = ModelCluster(hosts: 3)
         cluster.registry.assign(101, to: "h1", as: .member)

@@ -36,6 +36,29 @@ import Testing
         #expect(group.contradicting == [1])
     }
 
+    @Test(arguments: [false, true]) func aRestartedLeaderNeedsTheConfiguredForkPoints(isConfigured: Bool) throws {
+        let group = DriverGroup()
+        let log = common + (3...400).map { DriverFixture.entry($0, 50) }
+        let points = isConfigured ? [LogPosition(index: 3, term: 50)] : []
+        for id: UInt64 in [2, 3] {
+            group.start(id, term: 50, log: log, applied: 399, compacted: 300, forkPoints: points)
+        }
+        try group.run()
+        group.start(1, term: 2, log: lostLog(term: 2), applied: 201)
+        try group.run()
+        #expect(group.contradicting == (isConfigured ? [1] : []))
+    }
+
+    @Test func theLogOverrulesAConfiguredForkPoint() throws {
+        let group = DriverGroup()
+        let lost = LogPosition(index: 100, term: 17)
+        for id: UInt64 in [2, 3] { group.start(id, term: 2, log: common, applied: 1, forkPoints: [lost]) }
+        try group.run()
+        try group.write(30_000)
+        let core = try #require(group.drivers[group.leader ?? 0]).core
+        #expect(core.firstIndex > 100 && core.forkPoints == [LogPosition(index: 3, term: core.term)])
+    }
+
     @Test func itStopsAlthoughItHasCompactedTheEntry() throws {
         let group = try secondHistory(writes: 0)
         group.start(1, term: 2, log: lostLog(term: 2), applied: 201, compacted: 100)

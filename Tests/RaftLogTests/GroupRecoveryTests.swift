@@ -229,6 +229,9 @@ import Testing
         #expect(try obstacle([stranger] + others) == .notVoter)
         #expect(try obstacle(Array(others)) == .notVoter)
         #expect(try obstacle([own]) == .onlyVoter)
+        var other = try #require(others.first)
+        other.standing = .joining
+        #expect(try obstacle([own, other]) == nil)
         #expect(try obstacle([]) == .nothingHere)
         // It decides alone, but its log holds somebody who would have to agree.
         let survivor = try Survivor(Membership(members: [own]))

@@ -85,6 +85,8 @@ public struct ReplicaStatus: Sendable {
     public var hasCommittedInTerm = false
     /// A committed entry can't be applied before this is staged here.
     public var waitsFor: String?
+    /// In a leader: `RaftCore.forkPoints`.
+    package var forkPoints: [LogPosition] = []
 }
 
 extension ReplicaStatus {
@@ -102,6 +104,7 @@ extension ReplicaStatus {
                 matches[member.id] = core.match(of: member.id)
                 if core.isLive(member.id) { live.insert(member.id) }
             }
+            forkPoints = core.isLeader ? core.forkPoints : []
         }
         role = core.role
         term = core.term

@@ -10,6 +10,7 @@ struct ReplicaArguments {
     let replica: ManagedReplica
 
     var share: HostMemory.Share { options.memory.share(of: replica.gid, on: replica.host, in: registry) }
+    var forkPoints: [ForkPoint] { registry[group: replica.gid]?.forkPoints ?? [] }
 
     func words(directory: String, engine: EngineName, bootstraps: Bool) throws -> [String] {
         let port = Address(replica.address)?.port ?? 0
@@ -23,7 +24,7 @@ struct ReplicaArguments {
             "--exit-with-parent", "--managed",
         ]
         if !bootstraps { words += ["--joining-address=\(replica.address)"] + members.map { "--member-id=\($0.id)" } }
-        words += options.nodeFlags + timeoutFlags
+        words += options.nodeFlags + timeoutFlags + forkPoints.map { "--fork-point=\($0)" }
         guard replica.gid != .controller else { return words + ["--shards=\(registry.settings.shards)"] }
         // The host redirects to the controller even after all its replicas have moved.
         let controllers = registry.controllers + [options.address]

@@ -2,12 +2,13 @@ internal import Engines
 internal import FlotillaCommandSupport
 internal import FlotillaPlacement
 internal import Glibc
+internal import Keyspace
 internal import Logging
 
 /// Performs the steps of `ReplicaSupervision` for one replica. Only its `HostAgent` uses it.
 final class ReplicaProcess {
     private enum Job {
-        case serve, convert, restore
+        case serve, convert, restore, compare
     }
 
     /// A node that has not drained after this many milliseconds is killed.
@@ -54,9 +55,12 @@ final class ReplicaProcess {
         if hasDiverged { setAside() }
         let step = supervision.next(
             arguments?.replica.state, hasDirectory: running != nil || hasDirectory, hadDirectory: hadDirectory,
-            now: monotonicTime())
+            hasForkPoints: arguments?.forkPoints.isEmpty == false, now: monotonicTime())
         if case .start(let bootstraps) = step, let arguments {
             do { try start(arguments, bootstraps: bootstraps) } catch { fail("\(error)") }
+        } else if step == .compare, let arguments {
+            let words = ["host", "compare-replica", "--", path] + arguments.forkPoints.map(\.description)
+            do { try spawn(.compare, words) } catch { fail("\(error)") }
         }
         restart = arguments.flatMap(neededRestart)
         if step == .stop || stoppingSince != nil {
@@ -71,7 +75,11 @@ final class ReplicaProcess {
     /// Under its new name, the directory belongs to no replica, so no host starts or deletes it.
     private func setAside() {
         let newPath = path + ManagedReplica.divergedSuffix
-        guard rename(path, newPath) == 0 else { return }
+        guard rename(path, newPath) == 0 else {
+            let problem = "cannot set it aside: \(ioError("renaming \(path)"))"
+            if supervision.problem != problem { fail(problem, isPermanent: true) }
+            return
+        }
         try? syncDirectory(String(path.dropLast(name.count)))
         hasDiverged = false
         log.error("replica \(name) is set aside as \(newPath); see `flotilla health`")

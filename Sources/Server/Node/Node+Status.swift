@@ -64,6 +64,7 @@ extension Node {
         status.snapshotsInstalled = replica.snapshotsInstalled
         status.snapshotsSent = replica.snapshotsSent
         status.members = Self.members(replica)
+        status.forkPoints = replica.forkPoints.map(ForkPoint.init)
         return status
     }
 

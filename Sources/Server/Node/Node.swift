@@ -312,6 +312,7 @@ final class Node<Machine: StateMachine>: Sendable {
         configuration.driver.core.heartbeatInterval = Milliseconds(options.heartbeatInterval)
         configuration.driver.core.electionTimeout = Milliseconds(options.electionTimeout)
         configuration.driver.core.campaignsAtStart = true
+        configuration.driver.core.forkPoints = options.forkPoints.map(\.position)
         configuration.driver.core.isThrifty = !options.isController
         if !options.isController {
             configuration.driver.timing = { [cachedVersion] payload, time in

@@ -24,6 +24,8 @@ public struct ServeOptions: Sendable {
     package var joiningAddress: String?
     /// With `joiningAddress`: the IDs of the first nodes in `cluster`.
     package var memberIDs: [UInt64] = []
+    /// Of a managed replica: its group's, from the registry.
+    package var forkPoints: [ForkPoint] = []
     /// A managed replica's part of its host's budget, in MiB. It may be below `memoryBudgetRange`.
     package var memoryShareMebibytes: Int?
     /// Applies to all of the node's ports; `nil`: plaintext.

@@ -9,7 +9,9 @@ internal import RaftLog
 extension ApplyContext {
     /// Throws the error again, unless it is damage to the only copy.
     mutating func acceptLoss(_ error: EngineError) throws(EngineError) {
-        guard case .corruption = error, membership.members.count == 1 else { throw error }
+        // Offline, a forced recovery is about to remove the learners.
+        let copies = takesCheckpoints ? membership.members.count : membership.voters.count
+        guard case .corruption = error, copies == 1 else { throw error }
         // After a crash the row might be readable, and the entry would get another result.
         requireSync()
     }

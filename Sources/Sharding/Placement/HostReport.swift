@@ -45,4 +45,10 @@ package struct HostReport: Sendable, Equatable, Codable {
     package var seed: HostRegistry?
 
     package init(id: HostID, address: String, zone: String) { (self.id, self.address, self.zone) = (id, address, zone) }
+
+    /// The paths of the directories whose names match; `nil` if there are none.
+    func paths(where matches: (String) -> Bool) -> [String]? {
+        let names = replicas.keys.filter(matches).sorted()
+        return names.isEmpty ? nil : names.map { "\(replicasPath ?? "replicas")/\($0)" }
+    }
 }

@@ -13,6 +13,8 @@ package struct ManagedGroup: Sendable, Equatable, Codable {
     package var restarting: UInt64?
     /// Its approximate size, in percent of the average group's; `nil` counts as 100. Since cluster version 5.
     package var dataShare: Int?
+    /// The latest that its leaders have reported, in log order; `nil` if there are none. Since cluster version 6.
+    package var forkPoints: [ForkPoint]?
 
     package init(gid: GroupID, isJoined: Bool) { (self.gid, self.isJoined) = (gid, isJoined) }
 

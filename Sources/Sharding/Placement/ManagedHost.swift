@@ -21,6 +21,8 @@ package struct ManagedHost: Sendable, Equatable, Codable {
     package var state: State = .active
     /// The highest start count that the host has reported. An outdated copy of its directory has a lower one.
     package var starts: UInt64 = 0
+    /// The paths of its diverged directories, as last reported; `nil` if there are none. Since cluster version 6.
+    package var diverged: [String]?
     /// Ports rotate, so that a stale shard map rarely leads to another replica.
     private var nextSlot: Int = 0
 

@@ -15,13 +15,6 @@ enum PairedFault: Int, CaseIterable, Sendable, Codable {
     }
 }
 
-extension World.Options {
-    /// A restarted replica knows no fork in its compacted log, so these runs keep their logs.
-    var restartsAfterFork: Bool {
-        faultPair.first == .oldDiskCopy && [.lostHost, .restartDuringDispute].contains(faultPair[1])
-    }
-}
-
 /// The scenario `fault-pairs`: a second fault happens while the first is being repaired.
 extension World {
     private static let pairPollInterval: UInt64 = 50
@@ -74,8 +67,6 @@ extension World {
     /// The host is destroyed, or returns with its directories after they were replaced.
     private mutating func loseAnyHost() throws {
         guard let machine = liveMachines.randomElement(using: &random) else { return }
-        // Nothing compares the directory of a removed replica with its group's history, so a fork gets no spare host.
-        guard !options.faultPair.contains(.oldDiskCopy) else { return try extendOutage(of: machine, by: delay(6_000)) }
         addHost(zone: machine.report.zone)
         guard chance(50) else { return try extendOutage(of: machine, by: 3_000 + delay(4_000)) }
         try destroy(machine)
@@ -107,10 +98,6 @@ extension World {
     }
 
     private mutating func changeReplicaCount() {
-        // As in `loseAnyHost`, no replica with lost writes is removed before it has met its leader.
-        guard managed.lostWrites.keys.allSatisfy({ managed.diverged[$0] != nil }) else {
-            return queue.schedule(.hosts { $0.changeReplicaCount() }, at: now + Self.pairPollInterval)
-        }
         let count = Int(pick([1, 1, 2, 5]))
         while liveMachines.count < count { addHost(zone: "z\(managed.machines.count % 3)") }
         managed.changes.append(.configure(replicas: count, replaceAfterSeconds: nil, mayLower: true))

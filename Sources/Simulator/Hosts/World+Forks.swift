@@ -1,5 +1,6 @@
 internal import Engines
 internal import FlotillaPlacement
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
 
@@ -66,6 +67,15 @@ extension World {
         }
         witness.downUntil = now + delay(pick([100, 3_000]))
         try next(&self)
+    }
+
+    mutating func compareDirectory(of node: Int, with forkPoints: [ForkPoint]) throws {
+        guard managed.diverged[node] == nil, let layout = nodes[node].layout else { return }
+        let view = try nodes[node].disk.durable()
+        defer { view.close() }
+        guard (try? layout.contradicts(forkPoints.map(\.position), in: view)) == true else { return }
+        report.divergedBeforeDeletion += 1
+        try setAsideDivergedCopy(node)
     }
 
     /// Stops the replica, and renames its directory as `ReplicaProcess` does.

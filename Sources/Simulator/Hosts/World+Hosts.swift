@@ -122,9 +122,10 @@ extension World {
         let time = 10 * now
         if managed.outdated.contains(node) { supervision.failed("it is outdated", isPermanent: true, now: time) }
         if supervision.isRunning, !nodes[node].isUp { supervision.failed("it crashed", now: time) }
+        let forkPoints = registry[group: replica.gid]?.forkPoints ?? []
         var step = supervision.next(
             replica.state, hasDirectory: managed.directories[node] == nodes[node].incarnation,
-            hadDirectory: managed.directories[node] != nil, now: time)
+            hadDirectory: managed.directories[node] != nil, hasForkPoints: !forkPoints.isEmpty, now: time)
         if step == nil, registry[group: replica.gid]?.restarting == replica.id, machine.restarts.remove(node) != nil {
             (step, managed.conversions[node]) = (.stop, (ConversionState(), true))
         }
@@ -134,10 +135,14 @@ extension World {
             if nodesByAddress[nodes[node].address] == node { nodesByAddress[nodes[node].address] = nil }
             (nodes[node].address, nodes[node].heardAt) = (replica.address, [:])
             (managed.directories[node], nodesByAddress[replica.address]) = (nodes[node].incarnation, node)
+            nodes[node].forkPoints = forkPoints
             let peers = bootstraps ? nil : registry[group: replica.gid]?.replicas.filter(\.state.runs)
             do { try start(node, joining: peers) } catch let error as EngineError { try stop(node, error) }
         case .stop:
             try crash(node, powerFails: false)
+            supervision.stopped()
+        case .compare:
+            try compareDirectory(of: node, with: forkPoints)
             supervision.stopped()
         case .delete:
             try checkDeletion(of: node)

@@ -179,6 +179,7 @@ extension World {
             member.matchIndex = core.progress[$0.id]?.match ?? 0
             return member
         }
+        if core.isLeader { status.forkPoints = core.forkPoints.map(ForkPoint.init) }
         if modelsHostDisks {
             status.storageBytes = Self.replicaBytes
             status.isShortOfSpace = nodes[node].fullUntil > now
@@ -191,9 +192,12 @@ extension World {
         return status
     }
 
-    /// Runs a consistency check on the group's leader. The controller's replicas count as equal.
+    /// Runs a consistency check on the group's leader. The controller's replicas differ while a map is damaged.
     private mutating func compare(_ replicas: [UInt64], of gid: GroupID, at address: String, for controller: Int) {
-        guard gid != .controller else { return record(.agree(unchecked: []), of: replicas, in: gid, on: controller) }
+        guard gid != .controller else {
+            let isDamaged = now < managed.missingFromMap?.until ?? 0
+            return record(isDamaged ? .differ : .agree(unchecked: []), of: replicas, in: gid, on: controller)
+        }
         if let (node, life) = managed.planners[controller]?.checking[gid], nodes[node].isUp, nodes[node].life == life {
             return
         }

@@ -131,13 +131,15 @@ extension World {
     mutating func run(_ node: Int) throws {
         let (engine, group) = (nodes[node].engine, groups[nodes[node].group])
         let (id, incarnation, seed) = (nodes[node].id, nodes[node].incarnation, random.next())
+        var driver = knobs.driver
+        driver.core.forkPoints = nodes[node].forkPoints.map(\.position)
         let shell: ReplicaShell
         if group.isController {
             var machine = ControllerMachine()
             machine.plant = options.plant?.inController
             shell = try SimulatedReplica(
                 gid: group.gid, engine: engine, machine: machine, id: id, incarnation: incarnation,
-                configuration: knobs.driver, seed: seed, now: now
+                configuration: driver, seed: seed, now: now
             ) { .controller($0) }
         } else {
             var machine = GroupMachine(historyObserver: HistorySignal())
@@ -148,7 +150,7 @@ extension World {
             startNotifications(&machine)
             shell = try SimulatedReplica(
                 gid: group.gid, engine: engine, machine: machine, id: id, incarnation: incarnation,
-                configuration: knobs.driver, seed: seed, now: now,
+                configuration: driver, seed: seed, now: now,
                 observer: options.watches ? watches.changes.observe : nil
             ) { .group($0) }
         }

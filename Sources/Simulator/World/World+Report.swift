@@ -98,6 +98,8 @@ extension World {
         package var faultPairs: Int = 0
         package var forks: Int = 0
         package var divergedCopies: Int = 0
+        /// Those of them that were about to be deleted.
+        package var divergedBeforeDeletion: Int = 0
         package var disputesInterrupted: Int = 0
 
         /// Counts another run in.
@@ -170,6 +172,7 @@ extension World {
             faultPairs += other.faultPairs
             forks += other.forks
             divergedCopies += other.divergedCopies
+            divergedBeforeDeletion += other.divergedBeforeDeletion
             disputesInterrupted += other.disputesInterrupted
         }
 
@@ -200,7 +203,8 @@ extension World {
                 ", \(cuts) consistent backups (\(cutsRefused) confirmations refused, \(cutsFailed) without a cut), "
                 + "\(backupsLost) backups lost, \(backupsReadBack) read back"
             let pairs =
-                ", \(faultPairs) fault pairs, \(forks) forks, \(divergedCopies) copies set aside, "
+                ", \(faultPairs) fault pairs, \(forks) forks, \(divergedCopies) copies set aside "
+                + "(\(divergedBeforeDeletion) before a deletion), "
                 + "\(disputesInterrupted) disputes interrupted"
             return cluster + ", " + clients + (cuts + cutsFailed > 0 ? backups : "")
                 + (rollbacks + finalizedUnderFaults > 0 ? upgrades : "")

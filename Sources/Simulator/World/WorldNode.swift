@@ -24,6 +24,8 @@ final class WorldNode {
     /// Counts lives; what was scheduled for an earlier one is void.
     var life: UInt64 = 0
     var pausedUntil: UInt64 = 0
+    /// From its host's registry, when it started.
+    var forkPoints: [ForkPoint] = []
     /// How far its clock is ahead of the true time, in milliseconds.
     var clockOffset: Int64 = 0
     /// When its clock counts as correct again.

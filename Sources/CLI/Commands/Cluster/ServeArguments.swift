@@ -6,7 +6,7 @@ import FlotillaHost
 import FlotillaServer
 package import FlotillaTLS
 internal import Glibc
-internal import Keyspace
+package import Keyspace
 import Logging
 
 extension EngineName: ExpressibleByArgument {
@@ -20,6 +20,7 @@ extension EngineName: ExpressibleByArgument {
     public static var allValueStrings: [String] { durable.map(\.rawValue) }
 }
 extension ServerTLS.Mode: ExpressibleByArgument {}
+extension ForkPoint: ExpressibleByArgument {}
 
 /// What both kinds of nodes are told, and how they run: until a signal, or until they can't.
 struct ServeArguments: ParsableArguments {
@@ -68,6 +69,7 @@ struct ServeArguments: ParsableArguments {
     @Flag(help: .hidden) var managed: Bool = false
     @Option(help: .hidden) var joiningAddress: String?
     @Option(help: .hidden) var memberId: [UInt64] = []
+    @Option(help: .hidden) var forkPoint: [ForkPoint] = []
     @Option(help: .hidden) var memoryShare: Int?
 
     var addresses: [String] { commaList(cluster) }
@@ -117,6 +119,7 @@ struct ServeArguments: ParsableArguments {
         (options.joiningAddress, options.memberIDs, options.memoryShareMebibytes) = (
             joiningAddress, memberId, memoryShare
         )
+        options.forkPoints = forkPoint
         if managed, !options.isController { options.diskShares = nodesPerHost }
         try sizing.apply(to: &options, nodesPerHost: nodesPerHost)
         sizing.warnIfCacheExceedsMemory(nodesPerHost: managed ? 1 : nodesPerHost)

@@ -5,15 +5,19 @@ import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaHealth
 import FlotillaHost
+import FlotillaInspect
 import FlotillaPlacement
 import FlotillaServer
+import FlotillaSharding
+import Keyspace
+import RaftLog
 
 struct HostCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "host", abstract: "List, drain, remove and recover hosts.",
         subcommands: [
             List.self, Configure.self, Drain.self, Remove.self, Pause.self, Resume.self, HostRecoverCommand.self,
-            ConvertReplica.self,
+            ConvertReplica.self, CompareReplica.self,
         ])
 
     struct Target: ParsableArguments {
@@ -137,6 +141,27 @@ struct HostCommand: AsyncParsableCommand {
     }
 
     /// A child process of `flotilla start`.
+    struct CompareReplica: ParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "compare-replica", shouldDisplay: false)
+        @Argument(transform: ArgumentText.path) var directory: String
+        @Argument var forkPoints: [ForkPoint]
+
+        func run() throws {
+            do throws(EngineError) {
+                let store = try InspectedStore(directory)
+                defer { withExtendedLifetime(store) {} }
+                for group in store.groups where try group.layout.contradicts(forkPoints.map(\.position), in: group.view)
+                {
+                    throw .divergedCopy
+                }
+            } catch {
+                try StandardOutput.writeLine("\(error)")
+                throw error == .divergedCopy ? ExitCode(SupervisedProcess.divergence) : Exit.failed
+            }
+        }
+    }
+
     struct ConvertReplica: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "convert-replica", shouldDisplay: false)

@@ -40,6 +40,7 @@ struct UpgradeOutput: Encodable {
         .placementBySize: "placement of shards by size and free disk space",
         .fairWatches: "watches that other clients cannot end or crowd out",
         .renewals: "lock renewals that keep the key's version",
+        .forkRecords: "a check for lost writes before a replica is deleted",
     ]
 
     var state: State

@@ -645,11 +645,32 @@ public nonisolated struct Flotilla_V1_NodeStatus: @unchecked Sendable {
     set {_uniqueStorage()._compacting = newValue}
   }
 
+  /// Of a leader, in log order.
+  public var forkPoints: [Flotilla_V1_ForkPoint] {
+    get {_storage._forkPoints}
+    set {_uniqueStorage()._forkPoints = newValue}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 
   fileprivate var _storage = _StorageClass.defaultInstance
+}
+
+/// A committed entry whose election skipped terms, so that a second history of the group may have begun with it.
+public nonisolated struct Flotilla_V1_ForkPoint: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var index: UInt64 = 0
+
+  public var term: UInt64 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
 }
 
 public nonisolated struct Flotilla_V1_RebuildProgress: Sendable {
@@ -1469,7 +1490,7 @@ nonisolated extension Flotilla_V1_NodeStatusRequest: SwiftProtobuf.Message, Swif
 
 nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeStatus"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}id\0\u{1}address\0\u{1}role\0\u{1}term\0\u{3}commit_index\0\u{3}last_applied\0\u{3}first_index\0\u{3}last_index\0\u{3}leader_id\0\u{3}leader_address\0\u{3}storage_bytes\0\u{1}engine\0\u{1}version\0\u{1}config\0\u{3}snapshots_installed\0\u{3}snapshots_sent\0\u{1}shards\0\u{1}members\0\u{3}cluster_id\0\u{1}condition\0\u{3}log_time_ms\0\u{1}metrics\0\u{3}http_address\0\u{3}storage_capacity\0\u{3}storage_free\0\u{3}file_system\0\u{3}reusable_bytes\0\u{3}short_of_space\0\u{3}started_ms\0\u{1}transfers\0\u{3}clock_ahead_ms\0\u{1}arrivals\0\u{1}arrived\0\u{3}resp_address\0\u{3}hot_keys\0\u{1}redis\0\u{3}condition_reason\0\u{1}versions\0\u{1}alarms\0\u{4}\u{14}consistency_checks\0\u{3}consistency_mismatches\0\u{3}consistency_repairs\0\u{4}\u{8}controller_unreachable\0\u{3}balances_leaders\0\u{3}certificate_warning\0\u{3}restart_problem\0\u{3}copy_steps\0\u{3}transferred_bytes\0\u{3}refuses_writes\0\u{1}rebuild\0\u{3}headroom_bytes\0\u{1}compacting\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}id\0\u{1}address\0\u{1}role\0\u{1}term\0\u{3}commit_index\0\u{3}last_applied\0\u{3}first_index\0\u{3}last_index\0\u{3}leader_id\0\u{3}leader_address\0\u{3}storage_bytes\0\u{1}engine\0\u{1}version\0\u{1}config\0\u{3}snapshots_installed\0\u{3}snapshots_sent\0\u{1}shards\0\u{1}members\0\u{3}cluster_id\0\u{1}condition\0\u{3}log_time_ms\0\u{1}metrics\0\u{3}http_address\0\u{3}storage_capacity\0\u{3}storage_free\0\u{3}file_system\0\u{3}reusable_bytes\0\u{3}short_of_space\0\u{3}started_ms\0\u{1}transfers\0\u{3}clock_ahead_ms\0\u{1}arrivals\0\u{1}arrived\0\u{3}resp_address\0\u{3}hot_keys\0\u{1}redis\0\u{3}condition_reason\0\u{1}versions\0\u{1}alarms\0\u{4}\u{14}consistency_checks\0\u{3}consistency_mismatches\0\u{3}consistency_repairs\0\u{4}\u{8}controller_unreachable\0\u{3}balances_leaders\0\u{3}certificate_warning\0\u{3}restart_problem\0\u{3}copy_steps\0\u{3}transferred_bytes\0\u{3}refuses_writes\0\u{1}rebuild\0\u{3}headroom_bytes\0\u{1}compacting\0\u{3}fork_points\0")
 
   fileprivate class _StorageClass {
     var _gid: UInt64 = 0
@@ -1525,6 +1546,7 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
     var _rebuild: Flotilla_V1_RebuildProgress? = nil
     var _headroomBytes: UInt64 = 0
     var _compacting: Bool = false
+    var _forkPoints: [Flotilla_V1_ForkPoint] = []
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1588,6 +1610,7 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
       _rebuild = source._rebuild
       _headroomBytes = source._headroomBytes
       _compacting = source._compacting
+      _forkPoints = source._forkPoints
     }
   }
 
@@ -1659,6 +1682,7 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
         case 77: try { try decoder.decodeSingularMessageField(value: &_storage._rebuild) }()
         case 78: try { try decoder.decodeSingularUInt64Field(value: &_storage._headroomBytes) }()
         case 79: try { try decoder.decodeSingularBoolField(value: &_storage._compacting) }()
+        case 80: try { try decoder.decodeRepeatedMessageField(value: &_storage._forkPoints) }()
         default: break
         }
       }
@@ -1830,6 +1854,9 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
       if _storage._compacting != false {
         try visitor.visitSingularBoolField(value: _storage._compacting, fieldNumber: 79)
       }
+      if !_storage._forkPoints.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._forkPoints, fieldNumber: 80)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1892,10 +1919,46 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
         if _storage._rebuild != rhs_storage._rebuild {return false}
         if _storage._headroomBytes != rhs_storage._headroomBytes {return false}
         if _storage._compacting != rhs_storage._compacting {return false}
+        if _storage._forkPoints != rhs_storage._forkPoints {return false}
         return true
       }
       if !storagesAreEqual {return false}
     }
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Flotilla_V1_ForkPoint: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".ForkPoint"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}index\0\u{1}term\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.index) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.term) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.index != 0 {
+      try visitor.visitSingularUInt64Field(value: self.index, fieldNumber: 1)
+    }
+    if self.term != 0 {
+      try visitor.visitSingularUInt64Field(value: self.term, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Flotilla_V1_ForkPoint, rhs: Flotilla_V1_ForkPoint) -> Bool {
+    if lhs.index != rhs.index {return false}
+    if lhs.term != rhs.term {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -53,6 +53,7 @@ extension NodeStatus {
         consistency.mismatches = wire.consistencyMismatches
         consistency.repairs = wire.consistencyRepairs
         members = wire.members.map { Member($0) }
+        forkPoints = wire.forkPoints.map { ForkPoint(index: $0.index, term: $0.term) }
         shards = wire.shards.compactMap { ShardStatus($0) }
         hotKeys = wire.hotKeys.map { HotKey(key: $0.key.array, reads: $0.reads, writes: $0.writes) }
         transfers = wire.transfers.map {
@@ -109,6 +110,7 @@ extension NodeStatus {
         (wire.engine, wire.version) = (engine, version)
         (wire.controllerUnreachable, wire.balancesLeaders) = (isControllerUnreachable, balancesLeaders)
         wire.transferredBytes = transferredBytes
+        wire.forkPoints = forkPoints.map { point in .with { ($0.index, $0.term) = (point.index, point.term) } }
         (wire.headroomBytes, wire.compacting) = (headroomBytes, isCompacting)
         if let rebuild {
             (wire.rebuild.copiedBytes, wire.rebuild.totalBytes) = (rebuild.copiedBytes, rebuild.totalBytes)

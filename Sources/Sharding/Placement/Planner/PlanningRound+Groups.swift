@@ -38,6 +38,11 @@ extension PlanningRound {
         } else if let shard = planner.views[group.gid]?.leader.shards.first(where: { $0.state != .pulling })?.shard {
             wait(group.name, "it is not in the shard map, but still has shard \(shard); run `flotilla group check`")
             return true
+        } else {
+            // Only this replica's copy of the map may lack the group.
+            guard let controller = registry[group: .controller], let view = planner.views[.controller],
+                awaitCheck(of: controller, view, before: "deleting \(group.name)")
+            else { return true }
         }
         group.adoptedAddresses = []
         for replica in group.replicas { group[replica: replica.id]?.state = .deletable }

@@ -109,6 +109,18 @@ extension PlanningRound {
         }
     }
 
+    /// For a disputed group. A damaged sole voter can fill no learner, and it serves its intact keys only without one.
+    mutating func dropEmptyLearners(of group: ManagedGroup) {
+        guard let view = planner.views[group.gid], view.hasSoleVoter else { return }
+        for replica in group.joining
+        where status(of: replica)?.lastApplied == 0 || host(of: replica).map(isGone) == true {
+            plan.registry[group: group.gid]?[replica: replica.id]?.state = .abandoned
+        }
+        if let learner = view.members.first(where: { !$0.isVoter && group[replica: $0.id]?.state == .abandoned }) {
+            request(.remove(id: learner.id), view)
+        }
+    }
+
     /// Records the new address of a member whose host has moved. Returns false if no such member responds.
     mutating func updateAddress(in group: ManagedGroup) -> Bool {
         guard let view = planner.views[group.gid] else { return false }
@@ -210,7 +222,8 @@ extension PlanningRound {
         let mayBeOnlyCopy =
             isLost(surplus) && (shrinks || view.healthy(others).count < 2)
             && others.contains { status(of: $0)?.alarms.contains { $0.kind == .unverifiedSnapshot } == true }
-        if shrinks, !mayBeOnlyCopy, !awaitCheck(of: group, view) { return true }
+        let goal = "going to \(wanted) replica\(wanted == 1 ? "" : "s")"
+        if shrinks, !mayBeOnlyCopy, !awaitCheck(of: group, view, before: goal) { return true }
         guard isLost(surplus) ? keepsQuorum : mayLeave(surplus, group, view) else {
             explainStay(of: surplus, in: group, view)
             return true

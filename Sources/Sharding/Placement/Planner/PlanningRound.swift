@@ -86,6 +86,7 @@ struct PlanningRound {
         for var group in registry.groups where !readdressing.contains(group.gid) {
             if let address = planner.disputes[group.gid] {
                 explainDispute(group.name, on: address)
+                dropEmptyLearners(of: group)
                 continue
             }
             let isBusy = finishPendingChange(of: &group)
@@ -172,7 +173,7 @@ struct PlanningRound {
     func directoryIDs(of gid: GroupID, on host: ManagedHost) -> [UInt64] {
         let prefix = ManagedReplica.namePrefix(gid)
         return (planner.contacts[host.id]?.report.replicas ?? [:]).keys.compactMap {
-            $0.hasPrefix(prefix) ? UInt64($0.dropFirst(prefix.count)) : nil
+            $0.hasPrefix(prefix) ? UInt64($0.dropFirst(prefix.count).prefix(while: \.isNumber)) : nil
         }
     }
 

@@ -32,7 +32,7 @@ extension ReplicaPlanner {
             }
         let report = contacts[host.id]?.report
         let assigned = registry.replicas(on: host.id).map(\.name)
-        let setAside = (self.report(of: host.id, now: now)?.replicas ?? [:]).keys.filter { !assigned.contains($0) }
+        let current = self.report(of: host.id, now: now)
         return HostOverview.Host(
             id: host.id, address: host.address, zone: host.zone, status: status, redisAddress: report?.redisAddress,
             httpAddress: report?.httpAddress,
@@ -42,6 +42,6 @@ extension ReplicaPlanner {
                     leader: views[$0.gid]?.leader.id == $0.id, engine: report?.replicas[$0.name]?.engine,
                     problem: report?.replicas[$0.name]?.problem)
             },
-            setAside: setAside.isEmpty ? nil : setAside.sorted().map { "\(report?.replicasPath ?? "replicas")/\($0)" })
+            setAside: current == nil ? host.diverged : current?.paths { !assigned.contains($0) })
     }
 }

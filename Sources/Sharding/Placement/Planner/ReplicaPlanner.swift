@@ -52,8 +52,11 @@ package struct ReplicaPlanner: Sendable {
     private(set) var failures: [HostID: (time: UInt64, pause: UInt64)] = [:]
     /// For each disputed group, a replica whose mismatch alarm pauses it.
     private(set) var disputes: [GroupID: String] = [:]
-    /// The latest check of each group that has more members than it should.
+    /// The latest check of each group that has more members than it should, and of the controller while there are
+    /// `unmappedGroups`.
     private(set) var checks: [GroupID: ShrinkCheck] = [:]
+    /// The groups that still run although they have left the shard map.
+    private var unmappedGroups: Set<GroupID> = []
     private(set) var balance: BalanceState = BalanceState()
     /// As in the latest round.
     private(set) var disks: HostDisks?
@@ -85,8 +88,13 @@ package struct ReplicaPlanner: Sendable {
 
     /// The statuses of these replicas must list their shards, because their groups are about to be deleted.
     package static func addressesNeedingShards(in registry: HostRegistry, map: ShardMap) -> [String] {
-        registry.groups.filter { $0.gid != .controller && $0.isJoined && map.groups[$0.gid] == nil }
-            .flatMap(\.addresses)
+        unmappedGroups(in: registry, map: map).flatMap(\.addresses)
+    }
+
+    private static func unmappedGroups(in registry: HostRegistry, map: ShardMap) -> [ManagedGroup] {
+        registry.groups.filter {
+            $0.gid != .controller && $0.isJoined && map.groups[$0.gid] == nil && !$0.addresses.isEmpty
+        }
     }
 
     package func needsSizes(_ map: ShardMap, now: UInt64) -> Bool {
@@ -115,8 +123,10 @@ package struct ReplicaPlanner: Sendable {
     {
         let byGroup = Dictionary(grouping: statuses, by: \.gid)
         observe(registry, byGroup, now: now)
+        expireChecks(registry, map.map)
         var round = PlanningRound(self, registry, map, byGroup, now: now)
         if version.supports(.placementBySize) { round.plan.placement = ShardPlacement() }
+        if version.supports(.forkRecords) { round.recordForks() }
         round.run()
         (balance, disks) = (round.balance, round.disks)
         for host in round.failedHosts { failures[host] = (now, timing.pause(after: failures[host]?.pause)) }
@@ -163,6 +173,15 @@ package struct ReplicaPlanner: Sendable {
                     && views[status.gid]?.ignoresAlarm(of: status.id) != true
             }.map(\.address).min()
         }
-        checks = checks.filter { registry[group: $0.key]?.members.count ?? 0 > registry.settings.replicas }
+    }
+
+    /// A check counts only for the removals that were due when it started.
+    private mutating func expireChecks(_ registry: HostRegistry, _ map: ShardMap) {
+        let unmapped = Set(Self.unmappedGroups(in: registry, map: map).map(\.gid))
+        if !unmapped.isSubset(of: exchange(&unmappedGroups, with: unmapped)) { checks[.controller] = nil }
+        checks = checks.filter { gid, _ in
+            registry[group: gid]?.members.count ?? 0 > registry.settings.replicas
+                || (gid == .controller && !unmapped.isEmpty)
+        }
     }
 }

@@ -1,4 +1,4 @@
-/// The consistency check that precedes a fall in a group's number of copies.
+/// The consistency check that precedes a fall in a group's number of copies, or the deletion of a group.
 enum ShrinkCheck: Sendable {
     /// These replicas, a majority of the group, had equal data.
     case passed(replicas: [UInt64], validUntil: UInt64)
@@ -29,9 +29,8 @@ extension PlanningRound {
     /// Returns whether a recent check has found all healthy members equal, and otherwise requests one.
     ///
     /// A replica that has silently lost a key looks healthy, and could otherwise be the one that remains.
-    mutating func awaitCheck(of group: ManagedGroup, _ view: GroupView) -> Bool {
+    mutating func awaitCheck(of group: ManagedGroup, _ view: GroupView, before goal: String) -> Bool {
         let healthy = view.healthy(group.members).map(\.id)
-        let goal = "going to \(wanted) replica\(wanted == 1 ? "" : "s")"
         switch planner.checks[group.gid] {
         case .passed(let replicas, let end) where now < end && healthy.allSatisfy(replicas.contains): return true
         case .failed(let reason, let time, _) where now < time:
@@ -42,6 +41,8 @@ extension PlanningRound {
         }
         if 2 * healthy.count <= view.members.count(where: \.isVoter) {
             wait(group.name, "\(goal) needs a majority of caught-up, verified replicas; see `flotilla health`")
+        } else if plan.actions.contains(where: { $0.isCheck && $0.gid == group.gid }) {
+            return false
         } else if plan.actions.count(where: \.isCheck) < concurrencyMax {
             request(.check(replicas: healthy), view)
             note(group.name, "comparing its replicas before \(goal)")
