@@ -66,9 +66,12 @@ extension World {
 
     /// The host is destroyed, or returns with its directories after they were replaced.
     private mutating func loseAnyHost() throws {
-        guard let machine = liveMachines.randomElement(using: &random) else { return }
+        let witness = liveMachines.first { $0.supervision.keys.contains(where: managed.forked.contains) }
+        guard let machine = chance(50) && witness != nil ? witness : liveMachines.randomElement(using: &random)
+        else { return }
         addHost(zone: machine.report.zone)
-        guard chance(50) else { return try extendOutage(of: machine, by: 3_000 + delay(4_000)) }
+        // After a fork, a destroyed host would take a history's only copy, or the other one's quorum.
+        guard managed.forked.isEmpty, chance(50) else { return try extendOutage(of: machine, by: 3_000 + delay(4_000)) }
         try destroy(machine)
         report.hostsLost += 1
     }
