@@ -8,6 +8,7 @@ import Testing
 @Suite struct DamagedApplyTests {
     private let bench: MachineBench<GroupMachine>
     private var storage: GroupStorage<GroupMachine>
+    private var isOffline = false
 
     /// The key "bad" is unreadable. Only its shard has a family.
     init() throws {
@@ -37,7 +38,7 @@ import Testing
             try engine.write(part.batch, durability: part.durability)
             return try engine.snapshot()
         }
-        batch.didReachCheckpoint = { _ in }
+        if !isOffline { batch.didReachCheckpoint = { _ in } }
         var index = storage.applied.position.index
         let outcomes = try requests.map { payloads in
             var request = WriteRequest(serial: index)
@@ -103,6 +104,12 @@ import Testing
         // The refusal is durable, so a replay cannot execute the write.
         try bench.restart()
         #expect(try bench.get("{bad}1", shards: 64) == "++" && bench.storage.applied == storage.applied)
+    }
+
+    @Test mutating func aForcedRecoveryOfTheOnlyVoterIgnoresItsLearners() throws {
+        isOffline = true
+        let replies = try execute([addMember(2), append("bad")])[0].replies.map(\.reply)
+        #expect(replies.contains { if case .refused(.unreadable) = $0 { true } else { false } })
     }
 
     @Test mutating func aGroupOfOneOverwritesTheDamagedKey() throws {
