@@ -133,6 +133,8 @@ public struct Conversation: Sendable {
     private var isNumbering = false
     /// The node answers for the keys of all others too.
     package let isProxied: Bool
+    /// The connection is to a Sentinel port, which has no keys and only its own channels.
+    package var isSentinel: Bool = false
 
     public private(set) var database: RedisDatabase
     /// Set by `READONLY`.
@@ -152,7 +154,7 @@ public struct Conversation: Sendable {
 
     /// A `GET` would be read and answered, and change nothing here but `lastCommand`.
     public var takesGetsPlainly: Bool {
-        isKnown && transaction == nil && replies == .on && stamp == nil && subscriptions.isEmpty
+        isKnown && !isSentinel && transaction == nil && replies == .on && stamp == nil && subscriptions.isEmpty
     }
 
     /// The same as `hear` for a `GET`, without the table lookup. Requires `takesGetsPlainly`.
@@ -203,6 +205,9 @@ public struct Conversation: Sendable {
             // Somebody has a browser ask this port: what follows must not be taken for commands.
             if name == "post" || name == "host:" { return .end(nil) }
             guard let found = Command.all[name] else { return refuse(Self.unknown(words)) }
+            guard !isSentinel || SentinelView.commands.contains(name) else {
+                return refuse(.error("ERR unknown command '\(name)' on a Sentinel port; use the host's Redis port"))
+            }
             (known, latest) = (found, (words[0], found))
         }
         if !known.subcommands.isEmpty, words.count > 1 {
@@ -324,7 +329,8 @@ public struct Conversation: Sendable {
         case .followerReads(let isAllowed):
             allowsFollowerReads = isAllowed
             return .say(.ok)
-        case .subscribe(let kind, let names): return .say(subscriptions.subscribe(kind, names, rights: login.rights))
+        case .subscribe(let kind, let names):
+            return .say(subscriptions.subscribe(kind, names, rights: isSentinel ? .unrestricted : login.rights))
         case .unsubscribe(let kind, let names): return .say(subscriptions.unsubscribe(kind, names))
         case .whoAmI: return .say(.string(login.userName))
         case .listUsers(let withRules): return .say(login.users(withRules: withRules))
@@ -414,7 +420,7 @@ public struct Conversation: Sendable {
         return .map([
             .string("server"), .string("redis"), .string("version"), .string(Self.redisVersion), .string("proto"),
             .integer(version), .string("id"), .integer(id), .string("mode"),
-            .string(isProxied ? "standalone" : "cluster"), .string("role"),
+            .string(isSentinel ? "sentinel" : isProxied ? "standalone" : "cluster"), .string("role"),
             .string(isReplica() ? "replica" : "master"), .string("modules"), .array([]),
         ])
     }

@@ -14,13 +14,16 @@ public struct NodeInfo: Sendable {
     public var keys: [UInt64] = []
     /// The node answers for the keys of all others too: its clients need not know of a cluster.
     public var isProxied = false
+    /// Set on a Sentinel port.
+    package var sentinel: SentinelView?
 
     public init() {}
 
     /// - Parameter sections: in small letters; none, `all`, `default` or `everything`: all of them.
     public func text(_ sections: [String]) -> String {
         var parts: [String] = []
-        for (name, fields) in all where Self.includes(name.lowercased(), in: sections) {
+        let listed = sentinel.map { all.prefix(2) + [("Sentinel", $0.info)] } ?? all
+        for (name, fields) in listed where Self.includes(name.lowercased(), in: sections) {
             parts.append("# \(name)\r\n" + fields.map { "\($0.0):\($0.1)\r\n" }.joined())
         }
         return parts.joined(separator: "\r\n")
@@ -30,12 +33,14 @@ public struct NodeInfo: Sendable {
         sections.isEmpty || !Set(sections).isDisjoint(with: [section, "all", "default", "everything"])
     }
 
+    private var mode: String { sentinel != nil ? "sentinel" : isProxied ? "standalone" : "cluster" }
+
     private var all: [(String, [(String, String)])] {
         [
             (
                 "Server",
                 [
-                    ("redis_version", Conversation.redisVersion), ("redis_mode", isProxied ? "standalone" : "cluster"),
+                    ("redis_version", Conversation.redisVersion), ("redis_mode", mode),
                     ("flotilla_version", version), ("tcp_port", "\(port)"), ("uptime_in_seconds", "\(uptimeSeconds)"),
                     ("uptime_in_days", "\(uptimeSeconds / 86_400)"),
                 ]

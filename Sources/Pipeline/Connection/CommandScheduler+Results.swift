@@ -50,7 +50,9 @@ extension CommandScheduler {
         else { return true }
         conversation.login.update(pipeline.host.authorizer)
         guard let rights = conversation.login.rights else { return false }
-        guard rights.canRead(publication.key ?? publication.channel) else { return topic.isAllowed(by: rights) }
+        guard publication.isSentinelEvent || rights.canRead(publication.key ?? publication.channel) else {
+            return topic.isAllowed(by: rights)
+        }
         publication.message(for: topic).encode(to: &pushes.encoded, version: conversation.version)
         return true
     }

@@ -9,7 +9,7 @@ internal import Logging
 internal import Synchronization
 
 extension Gateway {
-    /// Serves `/metrics`, `/healthz` and `/readyz` until `stop`, if the gateway has an HTTP port.
+    /// Serves `/metrics`, `/healthz`, `/readyz` and `/masterz` until `stop`, if the gateway has an HTTP port.
     ///
     /// - Parameters:
     ///   - replicas: the addresses of the replicas that should run on this host, by name.
@@ -23,16 +23,17 @@ extension Gateway {
     ) async throws {
         let options = state.options
         guard let port = options.httpPort else { return }
-        let pages = NodeHTTP(
+        var pages = NodeHTTP(
             failure: { nil }, readiness: { await self.state.readinessProblems() },
             metrics: {
                 async let cluster = clusterMetrics()
                 return await self.metrics(of: replicas()) + cluster
             })
+        pages.isMaster = { self.discovery.isMaster }
         let listener = try await HTTPListener(
             Address(host: options.validated().host, port: port), tls: options.tls, connectionsMax: descriptors.http,
             memory: memory.peers, refuse: refuse
-        ) { [state] request in
+        ) { [state, pages] request in
             guard NodeHTTP.routes.contains(where: { $0.key == request.path }) else { return await fallback(request) }
             state.work.begin(.request)
             defer { state.work.end(.request) }

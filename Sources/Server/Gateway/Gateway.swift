@@ -1,7 +1,6 @@
 internal import Client
 internal import Engines
 internal import FlotillaAdmission
-internal import FlotillaDataModel
 internal import FlotillaHTTPService
 internal import FlotillaPipeline
 package import Keyspace
@@ -41,6 +40,7 @@ package final class Gateway: Sendable {
     let tunnels: ConnectionGate
     let meters: RedisMeters = RedisMeters()
     let replicas: ReplicaCalls
+    let discovery: Discovery
     let http: Mutex<HTTPListener?> = Mutex(nil)
     private let locator: ControllerLocator
     private let maps: MapFollower
@@ -68,6 +68,7 @@ package final class Gateway: Sendable {
             host, group: nil, gateway: state, routes: state.routes, forwardsByDefault: true, work: state.work)
         watches = WatchHub(pipeline)
         (locator, broker) = (ControllerLocator(state), PubSubBroker(state))
+        discovery = Discovery(state, broker)
         notifier = KeyspaceNotifier(state, broker, feed: nil) {
             ControllerLink(state.cluster?.controllers ?? [], learned: [], security: options.outgoing)
         }
@@ -82,7 +83,7 @@ package final class Gateway: Sendable {
             endpoint, tls: options.tls, access: state.access,
             services: [
                 KvService(handler: pipeline), WatchService(hub: watches),
-                GatewayService(state: state, locator: locator, meters: meters),
+                GatewayService(state: state, locator: locator, meters: meters, discovery: discovery),
                 TunnelService(state: state, sockets: tunnels),
                 RelayService(backend: state, broker: broker, notifier: notifier, waits: pipeline.waits, caches: caches),
             ] + services, connectionsMax: descriptors.grpc, memory: memory, work: state.work,
@@ -91,12 +92,16 @@ package final class Gateway: Sendable {
             redis = nil
             return
         }
-        let service = RedisService(state, pipeline, broker, notifier, caches, memory: memory.clients, meters: meters) {
-            state.status
+        let service = { [pipeline, discovery, broker, notifier, caches, memory, meters] (isSentinel: Bool) in
+            RedisService(
+                state, pipeline, isSentinel ? discovery.sentinelBroker : broker, notifier, caches,
+                memory: memory.clients, meters: meters, discovery: discovery, isSentinel: isSentinel
+            ) { state.status }
         }
+        let ports = [(port, service(false))] + (options.sentinelPort.map { [($0, service(true))] } ?? [])
         do {
-            redis = try await service.listen(
-                on: Address(host: endpoint.host, port: port), connectionsMax: descriptors.redis)
+            redis = try await RedisListener(
+                ports.map { (Address(host: endpoint.host, port: $0), $1) }, connectionsMax: descriptors.redis)
         } catch {
             await listener.stop()
             throw error
@@ -119,7 +124,9 @@ package final class Gateway: Sendable {
         state.replicaCheck.withLock { $0 = ReplicaCheck(problems: problems) }
     }
 
-    package func setReplicasReady(_ areReady: Bool) { state.areReplicasReady.store(areReady, ordering: .relaxed) }
+    package func setReplicasReady(_ areReady: Bool) {
+        if state.areReplicasReady.exchange(areReady, ordering: .relaxed) != areReady { discovery.wakeup.signal() }
+    }
 
     /// Returns `nil` unless a node of this cluster responds within a second.
     package func status(of address: String) async -> NodeStatus? {
@@ -128,10 +135,7 @@ package final class Gateway: Sendable {
     }
 
     /// The group that serves Redis database 0. `nil` outside standalone mode.
-    package var defaultDatabaseGroup: GroupID? {
-        guard state.redisRouting == .standalone, let map = state.map, map.shardCount > 0 else { return nil }
-        return map[Slot.shard(of: RedisDatabase.standalone[0].prefix, shardCount: map.shardCount)].gid
-    }
+    package var defaultDatabaseGroup: GroupID? { state.redisRouting == .standalone ? state.databaseZeroGroup : nil }
 
     package func keepStatusConnections(to addresses: [String]) { statusCalls.keepOnly(addresses) }
 
@@ -147,6 +151,7 @@ package final class Gateway: Sendable {
 
     /// Finishes the requests in flight. Call it before the host's replicas stop.
     package func stop() async {
+        await discovery.handOver(hasClients: meters.clients.count > 0)
         let http = http.withLock { $0 }
         var shutdown = Shutdown(
             state.work, hasRedisPeers: redis != nil && state.cluster?.gateways.count ?? 0 > 1, redirectsClients: true)
@@ -163,6 +168,7 @@ package final class Gateway: Sendable {
     private func run() async {
         await withDiscardingTaskGroup { tasks in
             tasks.addTask { await self.maps.run() }
+            tasks.addTask { await self.discovery.run() }
             tasks.addTask { await PolicyFollower(self.state, self.locator).run() }
             while await Tick.wait(.seconds(1)) {
                 broker.tick()

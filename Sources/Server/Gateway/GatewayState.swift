@@ -1,5 +1,6 @@
 internal import Client
 internal import FlotillaAuth
+internal import FlotillaDataModel
 internal import FlotillaHashing
 internal import FlotillaPipeline
 internal import FlotillaRESP
@@ -92,6 +93,21 @@ final class GatewayState: GatewayPeer, RedisBackend {
             guard let node = Address(node), let candidates = hosts[node.host] else { return true }
             return !candidates.contains { Self.replicaPortOffsets.contains(node.port - $0.port) }
         }.union(gateways)
+    }
+
+    /// The group that serves Redis database 0 in standalone mode.
+    var databaseZeroGroup: GroupID? {
+        guard let map, map.shardCount > 0 else { return nil }
+        return map[Slot.shard(of: RedisDatabase.standalone[0].prefix, shardCount: map.shardCount)].gid
+    }
+
+    /// `nil` for a node that an operator runs.
+    func host(of replica: String) -> String? {
+        guard let replica = Address(replica) else { return nil }
+        return cluster?.gateways.first { gateway in
+            Address(gateway).map { $0.host == replica.host && Self.replicaPortOffsets.contains(replica.port - $0.port) }
+                == true
+        }
     }
 
     func leaseGrantors(among peers: Set<String>) -> Set<String> { peers.subtracting(cluster?.gateways ?? []) }

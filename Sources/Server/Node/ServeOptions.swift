@@ -42,6 +42,8 @@ public struct ServeOptions: Sendable {
     public var respPort: Int?
     /// The address in redirects and `CLUSTER` replies; `nil`: the node's host and `respPort`.
     package var respAdvertised: Address?
+    /// A host's port that identifies itself as a Redis Sentinel; `nil`: none.
+    package var sentinelPort: Int?
     /// What Redis' clients must say; `nil`: nothing.
     public var respPassword: [UInt8]?
     /// Answer Redis' clients for the keys of all groups.
@@ -142,7 +144,8 @@ extension ServeOptions {
     /// For clients and members, and for HTTP and Redis' clients if they are served.
     func addressesToListenOn() throws(ServeError) -> [Address] {
         let endpoint = try validated()
-        return [endpoint] + [httpPort, respPort].compactMap { $0 }.map { Address(host: endpoint.host, port: $0) }
+        return [endpoint]
+            + [httpPort, respPort, sentinelPort].compactMap { $0 }.map { Address(host: endpoint.host, port: $0) }
     }
 
     /// Checks what can be checked without touching anything.

@@ -39,6 +39,8 @@ struct StartCommand: AsyncParsableCommand {
     @Option(help: "The port for Redis clients (default: 1 above --listen, or 6379 without it).") var respPort: Int?
     @Option(help: "The port for the dashboard, health and metrics (default: 2 above --listen, or 8080 without it).")
     var httpPort: Int?
+    @Option(help: "A port that identifies itself as a Redis Sentinel, such as 26379, for clients that check this.")
+    var sentinelPort: Int?
     @OptionGroup var tuning: HostTuningOptions
     @OptionGroup(title: "Security") var tls: ServerTLSOptions
     @Option(help: "allow and prefer also accept plaintext, and prefer connects to peers with TLS (default: require).")
@@ -70,13 +72,17 @@ struct StartCommand: AsyncParsableCommand {
         if engine == nil, convert || !tuning.engineOption.isEmpty {
             throw ValidationError("\(convert ? "--convert" : "--engine-option") needs --engine.")
         }
-        for (flag, port) in [("--resp-port", ports.redis), ("--http-port", ports.http)] {
+        let flags = [("--resp-port", ports.redis), ("--http-port", ports.http), ("--sentinel-port", sentinelPort)]
+        for case (let flag, let port?) in flags {
             try require(flag, port, in: 1...65_535)
             if port == endpoint.port || (4..<ManagedHost.portSpan).contains(port - endpoint.port) {
                 throw ValidationError("\(flag) \(port) is reserved for gRPC and the replicas; choose another port.")
             }
         }
         if ports.redis == ports.http { throw ValidationError("--resp-port and --http-port must differ.") }
+        if [ports.redis, ports.http].contains(sentinelPort) {
+            throw ValidationError("--sentinel-port must differ from the Redis and HTTP ports.")
+        }
         _ = try asGroupNode()
     }
 
@@ -113,6 +119,7 @@ struct StartCommand: AsyncParsableCommand {
             engine: engine ?? .default, listen: "\(bound)", httpPort: ports.http,
             memoryBudgetMebibytes: memory.gatewayBudget)
         try node.resp.complete(&gateway)
+        gateway.sentinelPort = sentinelPort
         gateway.restartProblem = RestartCheck.make(file, passwordFile: tuning.respPasswordFile)
         try node.serve.complete(&gateway)
         var options = HostOptions(gateway: gateway, memory: memory)

@@ -9,9 +9,16 @@ public struct Publication: Sendable, Equatable {
     public let isSharded: Bool
     /// The stored key of a keyspace notification. Only subscribers that may read it get the message.
     package private(set) var key: [UInt8]?
+    /// Every subscriber may get it. It never leaves its host.
+    package private(set) var isSentinelEvent: Bool = false
 
     public init(channel: [UInt8], payload: [UInt8], isSharded: Bool) {
         (self.channel, self.payload, self.isSharded) = (channel, payload, isSharded)
+    }
+
+    init(sentinelEvent channel: String, _ text: String) {
+        self.init(channel: Array(channel.utf8), payload: Array(text.utf8), isSharded: false)
+        isSentinelEvent = true
     }
 
     /// The messages for an event. In standalone mode, a key outside the databases has none.
@@ -56,8 +63,13 @@ public struct Topic: Sendable, Hashable {
 
     public init(_ kind: Kind, _ name: [UInt8]) { (self.kind, self.name) = (kind, name) }
 
-    /// Any user may subscribe to it, because each message is checked at delivery. The prefix covers `__key*__:*`.
-    private var isForNotifications: Bool { kind != .shardChannel && name.starts(with: "__key".utf8) }
+    /// They cover `__key*__:*`, and the channels and patterns of Sentinel clients.
+    private static let notificationPrefixes: [String] = ["__key", "+", "[-+]", "switch-master"]
+
+    /// Any user may subscribe to it, because each message is checked at delivery.
+    private var isForNotifications: Bool {
+        kind != .shardChannel && Self.notificationPrefixes.contains { name.starts(with: $0.utf8) }
+    }
 
     package func isAllowed(by rights: Rights) -> Bool {
         isForNotifications || rights.canRead(kind == .pattern ? Glob(name).prefix : name)

@@ -325,6 +325,9 @@ public nonisolated struct Flotilla_V1_NodeStatusRequest: Sendable {
   /// Read the files that a restart would read, and set `restart_problem`.
   public var checkRestart: Bool = false
 
+  /// For a host: return only `cluster_id` and `discovery`, without waiting for the controller.
+  public var discovery: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -651,11 +654,47 @@ public nonisolated struct Flotilla_V1_NodeStatus: @unchecked Sendable {
     set {_uniqueStorage()._forkPoints = newValue}
   }
 
+  /// Of a host, if the request asks for it. Absent before release 0.5.0.
+  public var discovery: Flotilla_V1_Discovery {
+    get {_storage._discovery ?? Flotilla_V1_Discovery()}
+    set {_uniqueStorage()._discovery = newValue}
+  }
+  /// Returns true if `discovery` has been explicitly set.
+  public var hasDiscovery: Bool {_storage._discovery != nil}
+  /// Clears the value of `discovery`. Subsequent reads from it will return its default value.
+  public mutating func clearDiscovery() {_uniqueStorage()._discovery = nil}
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 
   fileprivate var _storage = _StorageClass.defaultInstance
+}
+
+/// The facts from which hosts choose the master for Sentinel clients.
+public nonisolated struct Flotilla_V1_Discovery: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var redisAddress: String = String()
+
+  /// Empty without a Sentinel port.
+  public var sentinelAddress: String = String()
+
+  public var ready: Bool = false
+
+  /// The Redis address of the host's choice; empty if it has none.
+  public var masterAddress: String = String()
+
+  /// The term in which its replica leads the group of database 0, or 0.
+  public var leaderTerm: UInt64 = 0
+
+  public var stableLeader: Bool = false
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
 }
 
 /// A committed entry whose election skipped terms, so that a second history of the group may have begun with it.
@@ -1445,7 +1484,7 @@ nonisolated extension Flotilla_V1_TransferLeaderRequest: SwiftProtobuf.Message, 
 
 nonisolated extension Flotilla_V1_NodeStatusRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeStatusRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}exact\0\u{3}exact_shards\0\u{1}brief\0\u{3}check_restart\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}exact\0\u{3}exact_shards\0\u{1}brief\0\u{3}check_restart\0\u{1}discovery\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1457,6 +1496,7 @@ nonisolated extension Flotilla_V1_NodeStatusRequest: SwiftProtobuf.Message, Swif
       case 2: try { try decoder.decodeRepeatedUInt32Field(value: &self.exactShards) }()
       case 3: try { try decoder.decodeSingularBoolField(value: &self.brief) }()
       case 4: try { try decoder.decodeSingularBoolField(value: &self.checkRestart) }()
+      case 5: try { try decoder.decodeSingularBoolField(value: &self.discovery) }()
       default: break
       }
     }
@@ -1475,6 +1515,9 @@ nonisolated extension Flotilla_V1_NodeStatusRequest: SwiftProtobuf.Message, Swif
     if self.checkRestart != false {
       try visitor.visitSingularBoolField(value: self.checkRestart, fieldNumber: 4)
     }
+    if self.discovery != false {
+      try visitor.visitSingularBoolField(value: self.discovery, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1483,6 +1526,7 @@ nonisolated extension Flotilla_V1_NodeStatusRequest: SwiftProtobuf.Message, Swif
     if lhs.exactShards != rhs.exactShards {return false}
     if lhs.brief != rhs.brief {return false}
     if lhs.checkRestart != rhs.checkRestart {return false}
+    if lhs.discovery != rhs.discovery {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1490,7 +1534,7 @@ nonisolated extension Flotilla_V1_NodeStatusRequest: SwiftProtobuf.Message, Swif
 
 nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeStatus"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}id\0\u{1}address\0\u{1}role\0\u{1}term\0\u{3}commit_index\0\u{3}last_applied\0\u{3}first_index\0\u{3}last_index\0\u{3}leader_id\0\u{3}leader_address\0\u{3}storage_bytes\0\u{1}engine\0\u{1}version\0\u{1}config\0\u{3}snapshots_installed\0\u{3}snapshots_sent\0\u{1}shards\0\u{1}members\0\u{3}cluster_id\0\u{1}condition\0\u{3}log_time_ms\0\u{1}metrics\0\u{3}http_address\0\u{3}storage_capacity\0\u{3}storage_free\0\u{3}file_system\0\u{3}reusable_bytes\0\u{3}short_of_space\0\u{3}started_ms\0\u{1}transfers\0\u{3}clock_ahead_ms\0\u{1}arrivals\0\u{1}arrived\0\u{3}resp_address\0\u{3}hot_keys\0\u{1}redis\0\u{3}condition_reason\0\u{1}versions\0\u{1}alarms\0\u{4}\u{14}consistency_checks\0\u{3}consistency_mismatches\0\u{3}consistency_repairs\0\u{4}\u{8}controller_unreachable\0\u{3}balances_leaders\0\u{3}certificate_warning\0\u{3}restart_problem\0\u{3}copy_steps\0\u{3}transferred_bytes\0\u{3}refuses_writes\0\u{1}rebuild\0\u{3}headroom_bytes\0\u{1}compacting\0\u{3}fork_points\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}id\0\u{1}address\0\u{1}role\0\u{1}term\0\u{3}commit_index\0\u{3}last_applied\0\u{3}first_index\0\u{3}last_index\0\u{3}leader_id\0\u{3}leader_address\0\u{3}storage_bytes\0\u{1}engine\0\u{1}version\0\u{1}config\0\u{3}snapshots_installed\0\u{3}snapshots_sent\0\u{1}shards\0\u{1}members\0\u{3}cluster_id\0\u{1}condition\0\u{3}log_time_ms\0\u{1}metrics\0\u{3}http_address\0\u{3}storage_capacity\0\u{3}storage_free\0\u{3}file_system\0\u{3}reusable_bytes\0\u{3}short_of_space\0\u{3}started_ms\0\u{1}transfers\0\u{3}clock_ahead_ms\0\u{1}arrivals\0\u{1}arrived\0\u{3}resp_address\0\u{3}hot_keys\0\u{1}redis\0\u{3}condition_reason\0\u{1}versions\0\u{1}alarms\0\u{4}\u{14}consistency_checks\0\u{3}consistency_mismatches\0\u{3}consistency_repairs\0\u{4}\u{8}controller_unreachable\0\u{3}balances_leaders\0\u{3}certificate_warning\0\u{3}restart_problem\0\u{3}copy_steps\0\u{3}transferred_bytes\0\u{3}refuses_writes\0\u{1}rebuild\0\u{3}headroom_bytes\0\u{1}compacting\0\u{3}fork_points\0\u{1}discovery\0")
 
   fileprivate class _StorageClass {
     var _gid: UInt64 = 0
@@ -1547,6 +1591,7 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
     var _headroomBytes: UInt64 = 0
     var _compacting: Bool = false
     var _forkPoints: [Flotilla_V1_ForkPoint] = []
+    var _discovery: Flotilla_V1_Discovery? = nil
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1611,6 +1656,7 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
       _headroomBytes = source._headroomBytes
       _compacting = source._compacting
       _forkPoints = source._forkPoints
+      _discovery = source._discovery
     }
   }
 
@@ -1683,6 +1729,7 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
         case 78: try { try decoder.decodeSingularUInt64Field(value: &_storage._headroomBytes) }()
         case 79: try { try decoder.decodeSingularBoolField(value: &_storage._compacting) }()
         case 80: try { try decoder.decodeRepeatedMessageField(value: &_storage._forkPoints) }()
+        case 81: try { try decoder.decodeSingularMessageField(value: &_storage._discovery) }()
         default: break
         }
       }
@@ -1857,6 +1904,9 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
       if !_storage._forkPoints.isEmpty {
         try visitor.visitRepeatedMessageField(value: _storage._forkPoints, fieldNumber: 80)
       }
+      try { if let v = _storage._discovery {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 81)
+      } }()
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1920,10 +1970,66 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
         if _storage._headroomBytes != rhs_storage._headroomBytes {return false}
         if _storage._compacting != rhs_storage._compacting {return false}
         if _storage._forkPoints != rhs_storage._forkPoints {return false}
+        if _storage._discovery != rhs_storage._discovery {return false}
         return true
       }
       if !storagesAreEqual {return false}
     }
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Flotilla_V1_Discovery: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".Discovery"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}redis_address\0\u{3}sentinel_address\0\u{1}ready\0\u{3}master_address\0\u{3}leader_term\0\u{3}stable_leader\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.redisAddress) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.sentinelAddress) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.ready) }()
+      case 4: try { try decoder.decodeSingularStringField(value: &self.masterAddress) }()
+      case 5: try { try decoder.decodeSingularUInt64Field(value: &self.leaderTerm) }()
+      case 6: try { try decoder.decodeSingularBoolField(value: &self.stableLeader) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.redisAddress.isEmpty {
+      try visitor.visitSingularStringField(value: self.redisAddress, fieldNumber: 1)
+    }
+    if !self.sentinelAddress.isEmpty {
+      try visitor.visitSingularStringField(value: self.sentinelAddress, fieldNumber: 2)
+    }
+    if self.ready != false {
+      try visitor.visitSingularBoolField(value: self.ready, fieldNumber: 3)
+    }
+    if !self.masterAddress.isEmpty {
+      try visitor.visitSingularStringField(value: self.masterAddress, fieldNumber: 4)
+    }
+    if self.leaderTerm != 0 {
+      try visitor.visitSingularUInt64Field(value: self.leaderTerm, fieldNumber: 5)
+    }
+    if self.stableLeader != false {
+      try visitor.visitSingularBoolField(value: self.stableLeader, fieldNumber: 6)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Flotilla_V1_Discovery, rhs: Flotilla_V1_Discovery) -> Bool {
+    if lhs.redisAddress != rhs.redisAddress {return false}
+    if lhs.sentinelAddress != rhs.sentinelAddress {return false}
+    if lhs.ready != rhs.ready {return false}
+    if lhs.masterAddress != rhs.masterAddress {return false}
+    if lhs.leaderTerm != rhs.leaderTerm {return false}
+    if lhs.stableLeader != rhs.stableLeader {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -22,6 +22,7 @@ struct GatewayService: RegistrableRPCService {
     let state: GatewayState
     let locator: ControllerLocator
     let meters: RedisMeters
+    let discovery: Discovery
 
     func registerMethods<Transport: ServerTransport>(with router: inout RPCRouter<Transport>) {
         for method in Self.redirected {
@@ -39,6 +40,9 @@ struct GatewayService: RegistrableRPCService {
 
     /// Lists the controller's addresses as members, so that tools find them while the controller has no leader.
     private func status(_ request: Flotilla_V1_NodeStatusRequest) async throws -> Flotilla_V1_NodeStatus {
+        if request.discovery {
+            return .with { ($0.clusterID, $0.discovery) = (Data(state.clusterID), discovery.report.wire) }
+        }
         var status = state.status
         status.leaderAddress = await locator.leader() ?? ""
         if !request.brief { status.redis = meters.report }

@@ -13,6 +13,8 @@ package struct NodeHTTP: Sendable {
     /// Empty if the node is ready.
     let readiness: @Sendable () async -> [String]
     let metrics: @Sendable () async throws -> String
+    /// Whether Sentinel clients are sent to this host.
+    var isMaster: @Sendable () -> Bool = { false }
 
     package init(
         failure: @escaping @Sendable () -> String?, readiness: @escaping @Sendable () async -> [String],
@@ -41,7 +43,7 @@ package struct NodeHTTP: Sendable {
 
     /// A path without a permission is not served.
     package static let routes: KeyValuePairs<String, Permission> = [
-        "/metrics": .monitor, "/healthz": .anyone, "/readyz": .anyone,
+        "/metrics": .monitor, "/healthz": .anyone, "/readyz": .anyone, "/masterz": .anyone,
     ]
 
     package func answer(_ question: HTTPQuestion, access: AccessControl) async -> HTTPAnswer {
@@ -59,6 +61,7 @@ package struct NodeHTTP: Sendable {
             guard let failure = failure() else { return .text(200, "ok\n") }
             return .text(503, "\(failure)\n")
         }
+        if question.path == "/masterz" { return isMaster() ? .text(200, "ok\n") : .text(503, "not the master\n") }
         if question.path == "/metrics" {
             do {
                 return .text(200, try await metrics(), type: MetricsText.contentType)

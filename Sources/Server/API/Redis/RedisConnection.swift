@@ -51,7 +51,7 @@ final class RedisConnection: ChannelDuplexHandler {
             id: id, password: service.password, isProxied: service.isProxy, isStandalone: service.isStandalone)
         conversation.isReplica = { service.isReplica }
         (conversation.scripts, conversation.seed) = (service.caches.scripts, .random(in: .min ... .max))
-        conversation.sharesCaches = service.isProxy
+        (conversation.sharesCaches, conversation.isSentinel) = (service.isProxy, service.isSentinel)
         scheduler = CommandScheduler(conversation, service.pipeline, Caller(origin: SessionOrigin(host: address)))
         budget = AnswerLoad(service.memory, Self.holderFlag | UInt64(id))
         flow = FlowControl(channel, scheduler, service.memory, Self.holderFlag | UInt64(id))

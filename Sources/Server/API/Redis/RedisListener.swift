@@ -5,18 +5,29 @@ internal import Keyspace
 internal import NIOCore
 internal import NIOPosix
 
-/// Serves Redis' clients on one address.
+/// Serves Redis clients. Its ports share one connection limit.
 final class RedisListener: Sendable {
-    /// Where it listens, with the port that the system chose for port 0.
-    let endpoint: Address
     private let gate: ConnectionGate
-    private let runner: Task<Void, any Error>
+    private let runners: [Task<Void, any Error>]
 
     /// Binds and begins to serve. Throws `ListenError`.
-    init(_ endpoint: Address, tls: ServerTLS?, connectionsMax: Int, service: RedisService) async throws {
+    init(_ ports: [(endpoint: Address, service: RedisService)], connectionsMax: Int) async throws {
+        gate = ConnectionGate(countMax: connectionsMax)
+        var runners: [Task<Void, any Error>] = []
+        do {
+            for (endpoint, service) in ports { runners.append(try await Self.serve(service, on: endpoint, gate)) }
+        } catch {
+            for runner in runners { runner.cancel() }
+            throw error
+        }
+        self.runners = runners
+    }
+
+    private static func serve(_ service: RedisService, on endpoint: Address, _ gate: ConnectionGate) async throws
+        -> Task<Void, any Error>
+    {
         try endpoint.checkIsFree()
-        let gate = ConnectionGate(countMax: connectionsMax)
-        self.gate = gate
+        let tls = service.backend.options.tls
         let listening: NIOAsyncChannel<Void, Never>
         do {
             listening = try await gate.listen(
@@ -36,13 +47,13 @@ final class RedisListener: Sendable {
         } catch {
             throw ListenError(description: "can't listen on \(endpoint): \(error)")
         }
-        runner = Task { try await listening.executeThenClose { for try await _ in $0 {} } }
-        self.endpoint = Address(host: endpoint.host, port: listening.channel.localAddress?.port ?? endpoint.port)
+        service.didListen(on: Address(host: endpoint.host, port: listening.channel.localAddress?.port ?? endpoint.port))
+        return Task { try await listening.executeThenClose { for try await _ in $0 {} } }
     }
 
     /// Stops accepting. Each connection closes after the replies to its running commands.
     func drain() {
-        runner.cancel()
+        for runner in runners { runner.cancel() }
         for channel in gate.channels { channel.pipeline.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent()) }
     }
 
@@ -51,7 +62,7 @@ final class RedisListener: Sendable {
     }
 
     func stop() {
-        runner.cancel()
+        for runner in runners { runner.cancel() }
         gate.close()
     }
 }

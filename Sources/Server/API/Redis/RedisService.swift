@@ -13,6 +13,9 @@ final class RedisService: Sendable {
     let backend: any RedisBackend
     /// `nil` on a gateway.
     let group: LocalGroup?
+    /// `nil` except on a gateway.
+    let discovery: Discovery?
+    let isSentinel: Bool
     let pipeline: RequestPipeline
     let broker: PubSubBroker
     let notifier: KeyspaceNotifier
@@ -37,12 +40,14 @@ final class RedisService: Sendable {
     init(
         _ backend: any RedisBackend, _ pipeline: RequestPipeline, _ broker: PubSubBroker, _ notifier: KeyspaceNotifier,
         _ caches: SharedCaches, memory: MemoryLedger,
-        meters: RedisMeters, status: @escaping @Sendable () async throws -> NodeStatus
+        meters: RedisMeters, discovery: Discovery? = nil, isSentinel: Bool = false,
+        status: @escaping @Sendable () async throws -> NodeStatus
     ) {
         let options = backend.options
         (self.backend, self.pipeline, self.broker, access) = (backend, pipeline, broker, backend.access)
         (self.memory, self.meters, self.status, password) = (memory, meters, status, options.respPassword)
         (self.notifier, self.caches, group) = (notifier, caches, backend as? LocalGroup)
+        (self.discovery, self.isSentinel) = (discovery, isSentinel)
         passwordHash = options.tls == nil ? nil : password.flatMap { try? PasswordHash(password: $0) }
         let calls = group?.node.statusCalls ?? StatusCalls(security: options.outgoing)
         directory = RedisDirectory { await calls.status(of: $0, isBrief: $1) }
@@ -63,12 +68,13 @@ final class RedisService: Sendable {
     }
 
     func listen(on address: Address, connectionsMax: Int) async throws -> RedisListener {
-        let options = backend.options
-        let listener = try await RedisListener(address, tls: options.tls, connectionsMax: connectionsMax, service: self)
-        port.withLock { $0 = listener.endpoint.port }
+        try await RedisListener([(address, self)], connectionsMax: connectionsMax)
+    }
+
+    func didListen(on endpoint: Address) {
+        port.withLock { $0 = endpoint.port }
         group?.node.servesRESP(at: advertisedAddress)
-        backend.log.info("serving Redis clients on \(listener.endpoint)")
-        return listener
+        backend.log.info("serving \(isSentinel ? "Sentinel" : "Redis") clients on \(endpoint)")
     }
 
     /// A node serves keys a moment before it has the map.

@@ -39,10 +39,11 @@ final class ServerCommandHandler: Sendable {
         case .clients(.own): return .lines(service.meters.clients.text(.own, for: client))
         case .slowLog(let question): return service.meters.answer(question)
         case .sentinel(let query):
-            guard let gateway = service.backend as? GatewayState, service.isProxy else {
+            guard let discovery = service.discovery, service.isProxy else {
                 return .error("ERR SENTINEL needs a managed host in standalone or proxy mode")
             }
-            return query.reply(master: service.advertisedAddress, isReady: gateway.wasReady)
+            return discovery.view(isSentinelPort: service.isSentinel).reply(to: query)
+        case .role where service.isSentinel: return SentinelView.role
         case .newSession:
             let token = (0..<SessionStamp.tokenBytes).map { _ in UInt8.random(in: .min ... .max) }
             return .string(SessionToken.text(token, end: HostClock.wall() + SessionToken.lifetime))

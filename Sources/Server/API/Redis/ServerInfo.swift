@@ -25,6 +25,10 @@ struct ServerInfo {
         info.memoryBytes = ProcessUsage.now.residentBytes
         info.commands = service.meters.commands.value
         info.isProxied = service.isProxy
+        if service.isSentinel {
+            info.sentinel = service.discovery?.view(isSentinelPort: true)
+            return info
+        }
         if NodeInfo.includes("replication", in: sections) {
             info.replication = await replication(listsFollowers: false)
         }

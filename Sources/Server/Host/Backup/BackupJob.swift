@@ -2,6 +2,7 @@ internal import Engines
 internal import FlotillaBackup
 internal import FlotillaCommandSupport
 internal import FlotillaPlacement
+internal import FlotillaServer
 internal import FoundationEssentials
 internal import Glibc
 
