@@ -235,7 +235,7 @@ public final class FlotillaClient: Sendable {
             done(.success(KvResponse(result, version: call.version)))
         }
         let asked: KvRequest = call.request(ask, operation(ask.stamp))
-        stream.send(asked, ask.patience, cancelIf: call.cancelsRead, for: waiter)
+        stream.send(asked, ask.patience, of: call, for: waiter)
     }
 
     private func begin(_ call: inout KvCall) -> KvCall.Step {
@@ -280,7 +280,7 @@ public final class FlotillaClient: Sendable {
             case .ask(let ask):
                 let asked: KvRequest = call.request(ask, operation(ask.stamp))
                 let outcome =
-                    await stream(ask.address)?.send(asked, ask.patience, cancelIf: call.cancelsRead) ?? .notSent
+                    await stream(ask.address)?.send(asked, ask.patience, of: call) ?? .notSent
                 step = state.withLock { call.heard(outcome, &$0, now: ClientClock.now) }
             case .askMap(let until):
                 let answer = await askMap(patience: until - ClientClock.now)

@@ -47,18 +47,17 @@ final class SessionStream: StreamSpeaker {
     var isBroken: Bool { state.withLock { $0.window.isBroken } }
 
     /// Sends the request under an id of the stream's, and waits for the answer.
-    func send(_ request: KvRequest, _ patience: Patience, cancelIf isAbandoned: (@Sendable () -> Bool)?) async
-        -> AskOutcome
-    {
-        await withUnsafeContinuation { send(request, patience, cancelIf: isAbandoned, for: .task($0)) }
+    func send(_ request: KvRequest, _ patience: Patience, of call: KvCall) async -> AskOutcome {
+        await withUnsafeContinuation { send(request, patience, of: call, for: .task($0)) }
     }
 
-    func send(
-        _ request: KvRequest, _ patience: Patience, cancelIf isAbandoned: (@Sendable () -> Bool)?, for waiter: Waiter
-    ) {
+    func send(_ request: KvRequest, _ patience: Patience, of call: KvCall, for waiter: Waiter) {
         var request = request
+        let (isAbandoned, isLate) = (call.cancelsRead, call.withdrawsWrite)
         let id = state.withLock { state -> UInt64? in
-            guard let ticket = state.window.send(waiter, patience, now: ClientClock.now) else { return nil }
+            guard let ticket = state.window.send(waiter, patience, withdrawIf: isLate, now: ClientClock.now) else {
+                return nil
+            }
             if let alarm = ticket.alarm { set(alarm, &state) }
             if let isAbandoned, case .batch = request.body { state.cancellable[ticket.id] = isAbandoned }
             return ticket.id

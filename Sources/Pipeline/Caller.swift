@@ -10,6 +10,7 @@ package final class Caller: Sendable {
     private let deadline: UInt64?
     private let clock: @Sendable () -> UInt64
     private let isCancelled: Atomic<Bool> = Atomic(false)
+    private let hasStoppedWaiting: Atomic<Bool> = Atomic(false)
     private let parent: Caller?
 
     private let identity: Mutex<Principal>
@@ -48,6 +49,12 @@ package final class Caller: Sendable {
     }
 
     package func cancel() { isCancelled.store(true, ordering: .relaxed) }
+
+    /// A Redis client has waited for a reply and then closed, as it does after a timeout.
+    var hasGivenUp: Bool {
+        get { hasStoppedWaiting.load(ordering: .relaxed) }
+        set { hasStoppedWaiting.store(newValue, ordering: .relaxed) }
+    }
 
     package var hasExpired: Bool { deadline.map { $0 <= clock() } ?? false }
 

@@ -14,6 +14,8 @@ package protocol PipelineHost: AnyObject, Sendable {
     var wallTime: UInt64 { get }
     var authorizer: Authorizer { get }
     var clusterID: [UInt8] { get }
+    /// The host ticks it.
+    var pauses: PauseDetector { get }
 
     /// Runs the request's `KvCall`.
     func forward(_ request: ForwardedRequest, done: @escaping @Sendable (KvResponse) -> Void)

@@ -39,6 +39,8 @@ package final class Request: @unchecked Sendable {
     @exclusivity(unchecked) package var shard: ShardID?
     /// The arrival time, in `PipelineHost.nanoseconds`.
     @exclusivity(unchecked) package var start: UInt64 = 0
+    /// For how long it may have waited before `start`, during a pause.
+    @exclusivity(unchecked) var heldNanoseconds: UInt64 = 0
     /// Serve it even if the caller has too many unread responses.
     @exclusivity(unchecked) var ignoresBackpressure: Bool = false
     /// A read that this node may serve as a follower. `locate` clears it where that does not apply.

@@ -23,6 +23,8 @@ extension KvError {
         .busy, "too many unread responses for this client", retryAfterMilliseconds: 20)
     package static let dropped: KvError = KvError(
         .unavailable, "the request was cancelled or its deadline passed; it was not executed")
+    package static let paused: KvError = KvError(
+        .unavailable, "the server was paused, and has not executed this request because it may be outdated; retry it")
     package static let stopping: KvError = KvError(.unavailable, "the node is stopping; retry on another node")
     static let unconfirmedScript: KvError = KvError(
         .outcomeUnknown, "no quorum confirmed the script's result; see `flotilla group check`")

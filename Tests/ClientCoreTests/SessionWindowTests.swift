@@ -38,6 +38,16 @@ extension SessionWindow {
         #expect(window.taken([get(id)]).isEmpty)
     }
 
+    @Test func anAbandonedRequestIsWithdrawnFromTheQueue() throws {
+        var window = SessionWindow<String>()
+        let patience = Patience(silence: .seconds(1), end: .seconds(30))
+        let late = try id(window.send("late", patience, withdrawIf: { true }, now: .zero))
+        let wanted = try id(window.send("wanted", patience, withdrawIf: { false }, now: .zero))
+        #expect(window.taken([get(late), get(wanted)]) == [get(wanted)])
+        _ = window.received([answer(wanted)], now: .milliseconds(900))
+        #expect(said(window.time(.seconds(1)).told) == ["late": .notSent])
+    }
+
     @Test func whatWasTakenAndIsLateMayHaveArrived() throws {
         var window = SessionWindow<String>()
         let id = try id(window.send("late", until: .seconds(1)))

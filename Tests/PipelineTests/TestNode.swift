@@ -18,6 +18,7 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
     var authorizer = Authorizer(
         AuthPolicy(), isConfirmed: true, listener: .init(requiresTLS: false, allowsAnonymous: true))
     let clusterID = [UInt8](repeating: 1, count: 16)
+    let pauses = PauseDetector()
     let layout: GroupLayout
     let address = "here"
     let mayThrottle = false

@@ -12,6 +12,8 @@ package struct ForwardedRequest: Sendable {
     private let isRead: Bool
     package var onBehalfOf: String?
     package var timeout: Duration?
+    /// The time that the request has already waited. It counts against the timeout.
+    package var age: Duration = .zero
     /// An unknown outcome would lose an element, so retries continue past the timeout.
     package var needsOutcome: Bool = false
     /// Checked before each attempt.
@@ -28,7 +30,7 @@ package struct ForwardedRequest: Sendable {
             case .operation(.write(_, _, nil)), .operation(.transact(_, nil)), .batch(_, nil): !isRead
             default: false
             }
-        let end = now + min(timeout ?? timeoutMax, timeoutMax)
+        let end = now + min(timeout ?? timeoutMax, timeoutMax) - age
         var call = KvCall(subject, isWrite: needsSession, changes: !isRead, end: end)
         (call.onBehalfOf, call.isAbandoned, call.relaysSessionErrors) = (onBehalfOf, isAbandoned, !needsSession)
         if needsOutcome { call.resolutionDeadline = now + Self.resolutionTimeout }

@@ -55,7 +55,7 @@ package struct KvCall: Sendable {
 
     /// `KvResponse.version`, once the call is done.
     package private(set) var version: UInt64 = 0
-    /// For a forwarded request: returns true once its original caller is gone.
+    /// For a forwarded request: returns true once its original caller is gone, or may have given up.
     package var isAbandoned: (@Sendable () -> Bool)?
     /// The session belongs to the original caller, so errors about it are results.
     package var relaysSessionErrors: Bool = false
@@ -76,6 +76,7 @@ package struct KvCall: Sendable {
     /// An attempt may outlast the deadline by this time while its node keeps responding.
     var attemptExtension: Duration = .zero
     private var end: Duration { mayHaveRun ? resolutionDeadline ?? deadline : deadline }
+    private var mustResolve: Bool { mayHaveRun && resolutionDeadline != nil }
     private var phase = Phase.new
     /// This machine's time, in Unix milliseconds, when the operation began.
     private var wallAtStart: UInt64 = 0
@@ -203,7 +204,10 @@ package struct KvCall: Sendable {
 
     private mutating func proceed(_ state: inout ClientState, _ now: Duration) -> Step {
         guard now < end else { return giveUp(&state) }
-        if isAbandoned?() == true { return cancelled(&state) }
+        if !mustResolve, isAbandoned?() == true {
+            reason = "retries have ended, because this host was paused or a client of the same batch has given up"
+            return giveUp(&state)
+        }
         guard let shard = shard(state.routes) else {
             return wantMap(beyond: nil, until: end, pause: nil, &state, now) ?? pause(Self.withoutGroup, &state, now)
         }
@@ -252,7 +256,7 @@ package struct KvCall: Sendable {
         case .invalidArgument: return refusedForGood(.invalidArgument, error.message, &state)
         case .failedPrecondition where error.denial != nil:
             return refusedForGood(.failedPrecondition, error.message, &state)
-        case .noSpace where mayHaveRun && resolutionDeadline != nil: return again(after: backoff, &state, now)
+        case .noSpace where mustResolve: return again(after: backoff, &state, now)
         case .noSpace: return refusedForGood(.noSpace, error.message, &state)
         case .internal: return refusedForGood(.internal, error.message, &state)
         case .sessionExpired where relaysSessionErrors && !mayHaveRun, .answerForgotten where relaysSessionErrors:
@@ -422,11 +426,14 @@ extension KvCall {
     /// `isAbandoned`, if the leader may stop the request halfway.
     package var cancelsRead: (@Sendable () -> Bool)? { changes ? nil : isAbandoned }
 
+    /// `isAbandoned`, if an attempt that is still queued must not be sent.
+    package var withdrawsWrite: (@Sendable () -> Bool)? { changes && !mustResolve ? isAbandoned : nil }
+
     /// The request of one attempt. The stream assigns its ID.
     package func request(_ ask: Ask, _ body: KvRequest.Body) -> KvRequest {
         var request: KvRequest = KvRequest(id: 0, config: ask.config, cluster: ask.cluster, body: body)
         // The forwarding node has authorized the write, and needs its result even if the user is revoked meanwhile.
-        request.onBehalfOf = mayHaveRun && resolutionDeadline != nil ? nil : onBehalfOf
+        request.onBehalfOf = mustResolve ? nil : onBehalfOf
         request.followerRead = ask.isFollowerRead
         return request
     }

@@ -33,9 +33,13 @@ package struct SessionWindow<Waiter: Sendable>: Sendable {
         @usableFromInline var waiter: Waiter
         @usableFromInline var deadline: Duration
         @usableFromInline var patience: Patience
+        @usableFromInline var isAbandoned: (@Sendable () -> Bool)?
+        @usableFromInline var isWithdrawn: Bool = false
 
-        @inlinable init(_ waiter: Waiter, deadline: Duration, _ patience: Patience) {
-            (self.waiter, self.deadline, self.patience) = (waiter, deadline, patience)
+        @inlinable init(
+            _ waiter: Waiter, deadline: Duration, _ patience: Patience, _ isAbandoned: (@Sendable () -> Bool)?
+        ) {
+            (self.waiter, self.deadline, self.patience, self.isAbandoned) = (waiter, deadline, patience, isAbandoned)
         }
     }
 
@@ -68,15 +72,19 @@ package struct SessionWindow<Waiter: Sendable>: Sendable {
     }
 
     /// Takes a request; `nil` once broken: it was not sent.
+    ///
+    /// - Parameter isAbandoned: if it returns true when the request leaves the queue, the request is not sent.
     @inlinable
-    package mutating func send(_ waiter: Waiter, _ patience: Patience, now: Duration) -> Ticket? {
+    package mutating func send(
+        _ waiter: Waiter, _ patience: Patience, withdrawIf isAbandoned: (@Sendable () -> Bool)? = nil, now: Duration
+    ) -> Ticket? {
         guard !isBroken else { return nil }
         let id = nextID
         nextID += 1
         invariant(waiting[id] == nil, "request \(id) of a session waits already")
         let wait: Duration = isConnecting ? Self.connectWait(patience, now: now) : patience.silence
         let deadline = min(now + wait, patience.end)
-        waiting[id] = Waiting(waiter, deadline: deadline, patience)
+        waiting[id] = Waiting(waiter, deadline: deadline, patience, isAbandoned)
         if let alarm, alarm <= deadline { return Ticket(id: id, alarm: nil) }
         alarm = deadline
         return Ticket(id: id, alarm: deadline)
@@ -91,9 +99,18 @@ package struct SessionWindow<Waiter: Sendable>: Sendable {
     /// told that it never left.
     @inlinable
     package mutating func taken(_ queued: [KvRequest]) -> [KvRequest] {
-        let requests = queued.allSatisfy { waiting[$0.id] != nil } ? queued : queued.filter { waiting[$0.id] != nil }
+        let requests = queued.allSatisfy { isWanted($0.id) } ? queued : queued.filter { isWanted($0.id) }
         for request in requests { takenThrough = max(takenThrough, request.id) }
         return requests
+    }
+
+    /// A request that is withdrawn here is given up at its deadline, even if the node answers others.
+    @inlinable
+    mutating func isWanted(_ id: UInt64) -> Bool {
+        guard let index = waiting.index(forKey: id), !waiting.values[index].isWithdrawn else { return false }
+        guard waiting.values[index].isAbandoned?() == true else { return true }
+        waiting.values[index].isWithdrawn = true
+        return false
     }
 
     /// Answers that came. Those that nobody waits for any more are dropped.
@@ -114,7 +131,7 @@ package struct SessionWindow<Waiter: Sendable>: Sendable {
         var late: [UInt64] = []
         for (id, row) in waiting where row.deadline <= now {
             let silentUntil = heardAt.map { $0 + row.patience.silence } ?? now
-            if now < row.patience.end, now < silentUntil {
+            if !row.isWithdrawn, now < row.patience.end, now < silentUntil {
                 waiting[id]?.deadline = min(silentUntil, row.patience.end)
             } else {
                 late.append(id)
@@ -134,6 +151,6 @@ package struct SessionWindow<Waiter: Sendable>: Sendable {
 
     private mutating func giveUp(_ id: UInt64) -> Told? {
         guard let waiting = waiting.removeValue(forKey: id) else { return nil }
-        return (waiting.waiter, id <= takenThrough ? .lost : .notSent)
+        return (waiting.waiter, id <= takenThrough && !waiting.isWithdrawn ? .lost : .notSent)
     }
 }

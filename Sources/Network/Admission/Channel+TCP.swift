@@ -34,6 +34,9 @@ extension Channel {
         return UInt64(info.tcpi_last_data_recv - min(info.tcpi_last_data_recv, info.tcpi_last_ack_recv))
     }
 
+    /// The time since the peer's last data arrived, or since it connected.
+    package var dataAgeMilliseconds: UInt64 { UInt64(socketOption { $0.getTCPInfo() }?.tcpi_last_data_recv ?? 0) }
+
     /// On the event loop, the future is already complete.
     private func socketOption<Value>(_ read: (any SocketOptionProvider) -> EventLoopFuture<Value>) -> Value? {
         var value: Value?

@@ -117,6 +117,10 @@ extension CommandScheduler {
         let now = pipeline.host.nanoseconds
         progressAt = now - min(now / 1_000_000, silentMilliseconds) * 1_000_000
         hasClosedPromptly = silentMilliseconds < Self.promptMillisecondsMax
+        pause.closedAt = now
+        // A client that shares its connection keeps sending while an earlier command times out.
+        caller.hasGivenUp =
+            !hasClosedPromptly || now >= (replies.first?.command?.start ?? now) + Self.promptMillisecondsMax * 1_000_000
         enter(isWaitingForElement ? .gone : .halfClosed)
         if !hasClosedPromptly { scheduleReadTimeout(now: now) }
     }

@@ -36,6 +36,7 @@ extension CommandScheduler {
                 pushes.charged += bytes
                 if !push(publication, for: topic) { closeReason = "its permission was revoked" }
             case .readTimeout: if mayHaveTimedOut, !hasReply { caller.cancel() }
+            case .pauseTimer: pause.hasTimer = false
             case .overflow: closeReason = "it does not read its messages fast enough"
             }
         }
@@ -114,6 +115,13 @@ extension CommandScheduler {
         if error.code == .outcomeUnknown { isEnding = true }
         if error.code == .outcomeUnknown, let pop = replies[number].pop {
             pipeline.requeuer.reportLoss(from: pop.key, because: error.message, pipeline)
+        }
+        if caller.hasGivenUp, let start = replies[number].command?.start,
+            pipeline.host.nanoseconds > start + PauseDetector.nanosecondsMin,
+            error.code.isTransient || error.code == .outcomeUnknown
+        {
+            // The commands behind a late write are late too.
+            refuseUnstarted(with: .error("TRYAGAIN \(KvError.dropped.message)"))
         }
         guard presence != .closed else {
             // Each further command would wait for the same outage.

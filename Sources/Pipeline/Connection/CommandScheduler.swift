@@ -47,6 +47,7 @@ package final class CommandScheduler {
     private var decodedAt: UInt64 = 0
     var presence: Presence = .open
     var hasClosedPromptly: Bool = false
+    var pause: PauseState = PauseState()
     /// The node is shutting down.
     package internal(set) var isStopping: Bool = false
     /// After EOF, the time of the last command or reply, in `PipelineHost.nanoseconds`.
@@ -87,6 +88,7 @@ package final class CommandScheduler {
     /// Starts commands until one has to wait. Key commands then wait for `startRound`.
     package func startCommands() {
         decodedAt = pipeline.host.nanoseconds
+        guard !holdsCommands(now: decodedAt) else { return }
         conversation.login.update(pipeline.host.authorizer)
         var count = 0
         while !isEnding, !isFull, let (turn, isMuted) = parked.take() ?? decode() {
@@ -111,6 +113,7 @@ package final class CommandScheduler {
         }
         do throws(ProtocolError) {
             guard let next = try input.nextCommand(isAuthenticated: conversation.isKnown) else {
+                if input.backlogBytes == 0 { pause.isOverdue = false }
                 isEnding = presence != .open && input.backlogBytes == 0
                 return nil
             }
@@ -135,6 +138,7 @@ package final class CommandScheduler {
         switch turn {
         case .silence: break
         case _ where presence == .closed && startsRead: break
+        case _ where pause.isOverdue && turn.mayWrite: add(Self.pausedReply, isMuted)
         case .say(let reply):
             if !conversation.subscriptions.changed.isEmpty || conversation.login.principal != caller.principal
                 || conversation.allowsFollowerReads != allowsFollowerReads
@@ -248,8 +252,9 @@ package final class CommandScheduler {
 
     /// Submits the next key commands. Call it only while the client reads its replies.
     package func startRound() {
+        let held = exchange(&pause.heldNanoseconds, with: 0)
         // A pending redirect or publication holds back the queue.
-        guard queue.canStartRound, replies.running <= queue.count, let mailbox else { return }
+        guard !pause.isHolding, queue.canStartRound, replies.running <= queue.count, let mailbox else { return }
         if isStopping, presence == .open, replies.onlyReads || queue.startsWithScript { return dropQueuedCommands() }
         let needsMap = queue.count > 1
         let topology = CommandQueue.Topology(
@@ -264,7 +269,8 @@ package final class CommandScheduler {
             let request = Request(
                 .execute(next.batch), session: next.session, forwards: next.forwards, id: UInt64(index), sink: mailbox)
             (request.ignoresBackpressure, request.isFollowerRead) = (isWatch, allowsFollowerReads)
-            (request.waitsForSpace, request.mayMerge) = (next.isAlone, next.isAlone && !isWatch)
+            (request.waitsForSpace, request.mayMerge) = (next.isAlone, next.isAlone && !isWatch && held == 0)
+            request.heldNanoseconds = held
             request.isClientPop = !request.isRead && next.session == nil && next.batch.hasPop
             return pipeline.process(request, in: &submission)
         }

@@ -24,6 +24,8 @@ package final class Mailbox: ResponseSink {
         case overflow
         /// The timer of `scheduleReadTimeout`.
         case readTimeout
+        /// The timer of `holdsCommands`.
+        case pauseTimer
     }
 
     private static let chargedBytesMin: Int = 4 << 10

@@ -23,6 +23,11 @@ struct ScriptProposal: Sendable {
     /// Once the engine has the effects, `done` receives the scripts that must run again.
     func submit(done: @escaping @Sendable ([ScriptJob]) -> Void) {
         guard !attempts.isEmpty else { return done(retries(of: [])) }
+        // Each script has seen the writes of the earlier ones, so none is proposed.
+        guard !attempts.contains(where: { pipeline.precedesPause($0.job.request) }) else {
+            for attempt in attempts { pipeline.applied(attempt.job.request, .failure(.paused)) }
+            return done(retries(of: []))
+        }
         let start = pipeline.supports(.scriptConfirmation) ? group.appliedIndex : nil
         let unconfirmed = [Applied](repeating: .failure(.unconfirmedScript), count: attempts.count)
         let progress = Mutex((pending: attempts.count, results: unconfirmed))

@@ -36,6 +36,7 @@ final class ScriptRound {
         let request = job.request
         do {
             if let error = request.backpressure { throw error }
+            if proposal.lane == .writing, pipeline.precedesPause(request) { throw KvError.paused }
             if request.isSlotlessScript {
                 let first = try runner.run(job.transaction, of: job)
                 return pipeline.reply(to: request, executed: outcome(of: job, after: first))

@@ -9,6 +9,7 @@ extension RequestPipeline {
 
     func admit(_ request: Request) -> KvError? {
         if request.caller.isGone { return .dropped }
+        if !request.isRead, pauses.isSettling(now: request.start) { return .paused }
         if let error = checkLimits(request) { return error }
         // The owner checks its own state for a forwarded request.
         guard request.routing != .remote, group != nil else { return gateway?.refusal }
@@ -20,6 +21,17 @@ extension RequestPipeline {
             }
         }
         return checkVersion(request)
+    }
+
+    /// Whether the write could undo newer ones, because its client may have given up on it during a pause.
+    func precedesPause(_ request: Request) -> Bool { pauses.mayPrecedePause(request.start, now: host.nanoseconds) }
+
+    /// A write that is forwarded is also late if the pause was another node's, and its client has given up.
+    func isLate(_ request: Request) -> Bool {
+        guard !request.isRead else { return false }
+        let now = host.nanoseconds
+        return pauses.mayPrecedePause(request.start, now: now)
+            || request.caller.hasGivenUp && now > request.start + PauseDetector.nanosecondsMin
     }
 
     private func checkLimits(_ request: Request) -> KvError? {

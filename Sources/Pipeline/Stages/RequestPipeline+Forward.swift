@@ -65,7 +65,8 @@ extension RequestPipeline {
         forwarded.onBehalfOf = principal == .node ? request.onBehalfOf : host.authorizer.forwardedName(of: principal)
         forwarded.timeout = caller.remainingTime
         forwarded.needsOutcome = caller === requeuer.caller || request.isClientPop
-        forwarded.isAbandoned = { caller.isGone }
+        if !request.isRead { forwarded.age = .nanoseconds(request.heldNanoseconds) }
+        forwarded.isAbandoned = { caller.isGone || self.isLate(request) }
         return forwarded
     }
 

@@ -10,6 +10,10 @@ extension RequestPipeline {
     func propose(
         _ request: Request, to group: any GroupReplica, expansions: [WriteSize]? = nil, in submission: inout Submission
     ) -> Bool {
+        guard !precedesPause(request) else {
+            reply(to: request, .failed(.paused))
+            return true
+        }
         let entry: [UInt8]
         var (returnsValues, deletesRange) = (false, false)
         switch request.operation {
@@ -58,7 +62,7 @@ extension RequestPipeline {
         -> Bool
     {
         let place = gate.enter(entry.count) { [self] in
-            if let refusal = request.backpressure {
+            if let refusal = precedesPause(request) ? .paused : request.backpressure {
                 reply(to: request, .failed(refusal))
                 return gate.leave()
             }

@@ -15,6 +15,7 @@ final class NodeHost: PipelineHost {
 
     /// A group node shares its shard map with it, so that forwarding works during a controller outage.
     let forwarder: FlotillaClient
+    let pauses: PauseDetector = .process
     /// Serial, which bounds their memory. The memory budget counts the input of queued jobs.
     private let queues: (small: DispatchQueue, large: DispatchQueue) = (
         DispatchQueue(label: "small-jobs"), DispatchQueue(label: "large-jobs")

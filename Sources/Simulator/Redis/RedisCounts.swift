@@ -29,6 +29,7 @@ package struct RedisCounts: Sendable, Codable {
         case tooNew = "commands newer than the cluster"
         case overAllowance = "writes over their allowance"
         case closes = "closed connections"
+        case abandonedWrites = "writes abandoned on a paused gateway"
         case stops = "graceful stops"
         case requeued = "requeued elements"
         case watchEvents = "watch events"

@@ -20,6 +20,7 @@ class SimulatedHost: PipelineHost, @unchecked Sendable {
     let index: Int
     let authorizer: Authorizer = Authorizer(
         AuthPolicy(), isConfirmed: true, listener: .init(requiresTLS: false, allowsAnonymous: true))
+    let pauses: PauseDetector = PauseDetector()
     /// gRPC requests without a response.
     var openRequests: Int = 0
     /// The outcome of a pop or requeue is unknown for one of two accepted reasons: its session, which lasts only seconds

@@ -42,6 +42,7 @@ extension World {
         shareMap(on: node)
         after(1, on: node) { try group == nil ? $0.followMap(onGateway: node) : $0.measureSpace(of: node) }
         after(1_000, on: node) { try $0.tickFrontEnd(of: node) }
+        tickPauseDetector(of: node)
         return nodes[node].frontEnd
     }
 

@@ -10,6 +10,8 @@ struct RedisClients {
     var history: RedisHistory = RedisHistory()
     var connections: [SimulatedConnection] = []
     var appliedStamps: Set<ClusterHistory.Stamp> = []
+    /// The keys of writes whose clients have closed while their gateway was paused.
+    var abandonedKeys: [[UInt8]] = []
 }
 
 /// Redis clients that send pipelines to any node, and close their connections at any time.
@@ -47,6 +49,7 @@ extension World {
         }
         if chance(8), initialVersion.supports(.managedHosts) { sendSimultaneousCommands(to: connection.host.index) }
         if chance(1) { after(delay(20), on: connection.host.index) { try $0.beginShutdown(of: connection.host.index) } }
+        if options.seed % 3 == 0, initialVersion.supports(.managedHosts), chance(2) { pauseGateway() }
         guard chance(8) else { return }
         let isHalf = chance(50)
         after(delay(30), on: connection.host.index) { try $0.close(connection, onlyInput: isHalf) }

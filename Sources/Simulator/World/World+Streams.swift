@@ -22,7 +22,8 @@ extension World {
             client.streams[address] = WorldClient.Stream(number: takeNumber())
         }
         guard var stream = client.streams[address] else { return }
-        guard let ticket = stream.window.send(waiter, patience, now: time) else {
+        let isLate = client.operations[waiter.operation]?.call.withdrawsWrite
+        guard let ticket = stream.window.send(waiter, patience, withdrawIf: isLate, now: time) else {
             return try tell(waiter, .notSent, client)
         }
         let id = StreamID(client: client.number, life: client.life, address: address, number: stream.number)
@@ -67,6 +68,7 @@ extension World {
         if arrival != nil, !nodes[node].isUp, !nodes[node].hasStranger { return try streamBreaks(id) }
         let requests = stream.window.taken(queued)
         client.streams[id.address] = stream
+        for request in requests { try checkIsNotLate(request, from: client) }
         guard let arrival else { return }
         let late = network.repeatPercent > 0 && chance(4) ? UInt64.random(in: 100...4_000, using: &random) : 0
         for request in requests {

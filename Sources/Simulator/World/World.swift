@@ -298,6 +298,7 @@ public struct World {
     }
 
     private mutating func handle(_ event: Event) throws {
+        if let node = gateway(of: event), sleeps(node, event) { return }
         switch event {
         case .tick(let node, let life):
             guard isAwake(node, life, event) else { return }

@@ -17,6 +17,8 @@ package final class TunnelStream: StreamSpeaker, ChannelDuplexHandler, @unchecke
         func destination(_ address: String) throws(RPCError) -> Address
         /// Throws if the caller may open no more sockets.
         func admit(_ channel: any Channel) throws(RPCError)
+        /// The input that the host reads now may have arrived during a pause.
+        var wasPaused: Bool { get }
         /// Returns the lease on the memory of the message that has just arrived.
         func takeMessage() -> (any Sendable)?
     }
@@ -24,10 +26,6 @@ package final class TunnelStream: StreamSpeaker, ChannelDuplexHandler, @unchecke
     private static let connectTimeout: TimeAmount = .seconds(1)
     /// The time for which a socket may still write after its call has ended.
     private static let linger: TimeAmount = .seconds(1)
-    /// A host closes a tunnel whose event loop has not run for this long. Its client may have given up on the requests
-    /// that have arrived meanwhile, and they would undo later writes.
-    private static let pauseMax: TimeAmount = .seconds(2)
-    private static let pauseCheckInterval: TimeAmount = .milliseconds(500)
 
     /// `nil` in a client.
     private let host: (any Host)?
@@ -40,8 +38,6 @@ package final class TunnelStream: StreamSpeaker, ChannelDuplexHandler, @unchecke
     private var unsent: ByteBuffer?
     private var isReadHeld: Bool = false
     private var outcome: CallStatus?
-    /// Only on a host.
-    private var pauseCheck: (task: RepeatedTask, ranAt: NIODeadline)?
 
     package init(on host: any Host) { (self.host, hasDestination) = (host, false) }
 
@@ -52,19 +48,11 @@ package final class TunnelStream: StreamSpeaker, ChannelDuplexHandler, @unchecke
 
     // MARK: - The call
 
-    package func begin(_ bell: StreamBell) {
-        self.bell = bell
-        guard host != nil else { return }
-        let (loop, interval) = (bell.eventLoop, Self.pauseCheckInterval)
-        let task = loop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { [self] _ in
-            closeAfterPause()
-            pauseCheck?.ranAt = loop.now
-        }
-        pauseCheck = (task, loop.now)
-    }
+    package func begin(_ bell: StreamBell) { self.bell = bell }
 
+    /// The client may have given up on the requests that have arrived during a pause, and they would undo later writes.
     private func closeAfterPause() {
-        guard let ranAt = pauseCheck?.ranAt, let now = bell?.eventLoop.now, now > ranAt + Self.pauseMax else { return }
+        guard host?.wasPaused == true else { return }
         let channel = context.take()?.channel
         finish(.failed(RPCError(code: .unavailable, message: "the host was paused, and has closed the tunnel")))
         channel?.close(promise: nil)
@@ -112,7 +100,6 @@ package final class TunnelStream: StreamSpeaker, ChannelDuplexHandler, @unchecke
 
     private func finish(_ status: CallStatus) {
         outcome = outcome ?? status
-        pauseCheck.take()?.task.cancel()
         bell?.ring()
         guard let channel = context.take()?.channel else { return }
         let deadline = channel.eventLoop.scheduleTask(in: Self.linger) { channel.close(promise: nil) }

@@ -18,6 +18,7 @@ struct AuthorizedCall: Sendable {
         // A client can delay its request, so the permission that it had at the headers may be gone.
         try access.require(rule.permission, for: name, of: principal, from: address)
         if rule.work == .leaderWrite, !work.admitsClients { throw .stopping }
+        if rule.work == .leaderWrite, PauseDetector.process.isSettling { throw .paused }
         rule.work.map(work.begin)
     }
 

@@ -59,6 +59,7 @@ public final class GRPCListener: Sendable {
                     guard let number = gate.number(of: channel) else { return }
                     try? channel.syncOptions?.setOption(.tcpOption(.tcp_nodelay), value: 1)
                     try? channel.syncOptions?.setOption(.recvAllocator, value: StreamConnection.receiving)
+                    PauseDetector.process.noteAccepted(channel)
                     let login: ConnectionLogin = ConnectionLogin(channel, access)
                     let side: StreamConnection.Side = .server { headers in
                         if login.identity == .plaintext, tls?.mode == .require {

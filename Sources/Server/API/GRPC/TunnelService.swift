@@ -51,5 +51,7 @@ private final class TunnelHost: TunnelStream.Host {
         }
     }
 
+    var wasPaused: Bool { PauseDetector.process.isSettling }
+
     func takeMessage() -> (any Sendable)? { account.takeMessage() }
 }

@@ -72,6 +72,7 @@ final class RedisConnection: ChannelDuplexHandler {
             loop.execute { bound.value.receive(boundContext.value) }
         }
         flow.resume = { self.work(context) }
+        PauseDetector.process.noteAccepted(channel)
         (isOpen, gateNumber) = (true, gate.number(of: channel))
         if service.backend.options.requiresTLS {
             loginDeadline = loop.assumeIsolated().scheduleTask(in: .seconds(AuthLimits.loginSeconds), requireLogin)

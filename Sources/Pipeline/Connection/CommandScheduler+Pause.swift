@@ -1,0 +1,72 @@
+internal import FlotillaDataModel
+internal import FlotillaRESP
+internal import Keyspace
+
+/// Keeps the commands of a client that has given up from executing after a pause of this process.
+///
+/// The close arrives behind the commands, so they are held while the `PauseDetector` is settling. If the client has closed
+/// by then, they are refused. Otherwise they execute, and their age counts from the start of the pause.
+extension CommandScheduler {
+    struct PauseState {
+        var isHolding: Bool = false
+        var hasTimer: Bool = false
+        /// The time of EOF, in `PipelineHost.nanoseconds`.
+        var closedAt: UInt64 = 0
+        /// For how long the commands of the next round may have waited.
+        var heldNanoseconds: UInt64 = 0
+        /// The remaining input is older than a command's deadline.
+        var isOverdue: Bool = false
+    }
+
+    private static let pollMilliseconds: UInt64 = 50
+    /// The deadline of a forwarded command.
+    private static let heldNanosecondsMax: UInt64 = 10_000_000_000
+    static let pausedReply: RESPValue = .error("TRYAGAIN \(KvError.paused.message)")
+
+    /// Returns true if no command may start yet.
+    func holdsCommands(now: UInt64) -> Bool {
+        let pauses = pipeline.pauses
+        guard presence == .open else {
+            pause.isHolding = false
+            if pauses.mayPrecedePause(pause.closedAt, now: now) { refuseUnstarted(with: Self.pausedReply) }
+            return false
+        }
+        guard pauses.isSettling(now: now) else {
+            if exchange(&pause.isHolding, with: false) { release(after: now - min(now, pauses.latestStart)) }
+            return false
+        }
+        pause.isHolding = true
+        if let mailbox, !exchange(&pause.hasTimer, with: true) {
+            pipeline.host.after(milliseconds: Self.pollMilliseconds) { mailbox.add(.pauseTimer) }
+        }
+        return true
+    }
+
+    private func release(after nanoseconds: UInt64) {
+        (pause.heldNanoseconds, pause.isOverdue) = (nanoseconds, nanoseconds >= Self.heldNanosecondsMax)
+        guard pause.isOverdue else { return }
+        let writes = queue.removeWaiting { !replies[$0].onlyReads && replies[$0].watched == nil }
+        for number in writes { replies.finish(number, Self.pausedReply) }
+    }
+
+    /// The node has stopped reading, so it would not see in time that the client has closed.
+    package func noteUnreadInput() { if pause.isHolding { refuseUnstarted(with: Self.pausedReply) } }
+
+    /// Ends the connection. Input that is not decoded yet gets one reply.
+    func refuseUnstarted(with error: RESPValue) {
+        for number in queue.removeWaiting(where: { _ in true }) { replies.finish(number, error) }
+        let hasInput = parked.take() != nil || input.heldBytes > 0
+        end(with: hasInput && !isEnding ? error : nil)
+    }
+}
+
+extension Conversation.Turn {
+    /// It may change keys, or publish a message.
+    var mayWrite: Bool {
+        switch self {
+        case .take(let transaction, _, _): !transaction.hasNoEffect
+        case .scatter, .ask(.flush), .ask(.publish): !onlyReads
+        default: false
+        }
+    }
+}

@@ -1,0 +1,175 @@
+import FlotillaClientCore
+import FlotillaPipeline
+import FlotillaRESP
+import Keyspace
+import Testing
+
+@Suite struct PauseTests {
+    private let node: TestNode
+    private let (client, other): (TestConnection, TestConnection)
+    private let put = KvRequest(id: 1, .write(key: bytes("a"), .put(value: bytes("late")), nil))
+
+    init() throws {
+        node = try TestNode()
+        (client, other) = (TestConnection(node, isProxy: true), TestConnection(node, isProxy: true, id: 2))
+        node.timers = []
+        node.pauses.tick(now: node.nanoseconds)
+    }
+
+    /// Three ticks end the settling after a pause.
+    private func tick(_ count: Int = 3) throws {
+        for _ in 0..<count {
+            node.pauses.tick(now: node.nanoseconds)
+            try node.runTimers(milliseconds: PauseDetector.tickMilliseconds)
+        }
+    }
+
+    private func codes(_ replies: [String]) -> [String] { replies.map { String($0.prefix { $0 != " " }) } }
+
+    @Test(arguments: [(1_900, 2), (2_100, 0), (25_000, 0)])
+    func inputOfAClosedConnectionExecutesOnlyWithoutAPause(pause: Int, effects: Int) throws {
+        node.advance(milliseconds: UInt64(pause))
+        client.send("SET a late|PUBLISH news late")
+        client.close(after: 0)
+        try tick()
+        #expect(node.logged.count + client.publications == effects && node.pipeline.work.count(.client) == 1)
+    }
+
+    @Test func aHalfClosedClientGetsAnError() throws {
+        node.advance(milliseconds: 3_000)
+        client.send("SET a late")
+        try tick(2)
+        client.scheduler.closeInput(silentMilliseconds: 0)
+        try tick()
+        #expect(codes(client.replies) == ["TRYAGAIN"] && client.scheduler.isFinished && node.logged.isEmpty)
+    }
+
+    @Test func aCloseAfterSettlingLosesNothing() throws {
+        node.advance(milliseconds: 3_000)
+        try tick()
+        client.send("SET a 1|SET b 2")
+        client.close(after: 0)
+        #expect(try other.run() == [] && other.run("GET a|GET b") == ["1", "2"])
+    }
+
+    @Test func queuedCommandsOfAClosedConnectionAreDropped() throws {
+        client.send("SET a proposed")
+        client.send("SET a queued")
+        client.close(after: 0)
+        node.advance(milliseconds: 3_000)
+        try tick()
+        #expect(try other.run("GET a") == ["proposed"])
+    }
+
+    @Test(arguments: [(3_000, ["PONG", "1", "1"]), (10_000, ["PONG", "TRYAGAIN", "0"])])
+    func aWaitingClientIsServedUntilItsDeadline(pause: Int, replies: [String]) throws {
+        node.advance(milliseconds: UInt64(pause))
+        #expect(try client.run("PING|INCR a|EXISTS a") == [])
+        try tick()
+        #expect(try codes(client.run()) == replies && client.run("INCR b") == ["1"])
+    }
+
+    @Test func theTimeoutOfAHeldWriteCountsFromThePause() throws {
+        node.isLeader = false
+        node.advance(milliseconds: 3_000)
+        client.send("SET a 1")
+        try tick()
+        #expect(node.forwarded.map { $0.request.age > .seconds(3) } == [true])
+    }
+
+    @Test func aConnectionThatIsNotReadIsEnded() throws {
+        node.advance(milliseconds: 3_000)
+        client.send("SET a late")
+        client.scheduler.noteUnreadInput()
+        try tick()
+        #expect(codes(client.replies) == ["TRYAGAIN"] && node.logged.isEmpty)
+    }
+
+    @Test func grpcWritesAreRefusedWhileSettling() throws {
+        node.advance(milliseconds: 3_000)
+        for _ in 0..<3 {
+            #expect(try node.request(put) == [.failed(.paused)])
+            #expect(try node.request(KvRequest(id: 1, .get(key: bytes("a")))) == [.value(nil)])
+            try tick(1)
+        }
+        #expect(try node.request(put) == [.written(.put)])
+    }
+
+    @Test func settlingLastsUntilTheAcceptQueueIsEmpty() throws {
+        let before = node.nanoseconds
+        node.advance(milliseconds: 3_000)
+        for _ in 0..<10 {
+            try tick(1)
+            node.pauses.noteConnection(arrivedAt: before)
+        }
+        for _ in 0..<2 {
+            #expect(node.pauses.isSettling(now: node.nanoseconds))
+            node.pauses.noteConnection(arrivedAt: node.nanoseconds)
+            try tick(1)
+        }
+        #expect(!node.pauses.isSettling(now: node.nanoseconds))
+    }
+
+    @Test func aScriptThatThePauseInterruptsIsNotProposed() throws {
+        let direct = TestConnection(node, id: 3)
+        node.duringScript = { [node] in node.advance(milliseconds: 3_000) }
+        direct.send("EVAL SET,a,late 1 a")
+        try node.settle()
+        try tick()
+        #expect(direct.replies == ["unavailable"] && node.logged.isEmpty)
+    }
+
+    @Test func retriesEndWithThePause() throws {
+        node.isLeader = false
+        client.send("SET a late")
+        other.send("GET a")
+        node.advance(milliseconds: 3_000)
+        try tick()
+        #expect(node.forwarded.map { $0.request.isAbandoned?() } == [true, false])
+    }
+
+    /// The owner is paused, and this node is not.
+    @Test(arguments: [(0, false), (1_000, true)])
+    func retriesEndTwoSecondsAfterAClientHasTimedOut(waited: Int, isDropped: Bool) throws {
+        node.isLeader = false
+        client.send("SET a late")
+        client.send("SET a later")
+        client.close(after: UInt64(waited))
+        try tick(9)
+        #expect(node.forwarded.map { $0.request.isAbandoned?() } == [false])
+        try tick(2)
+        #expect(node.forwarded.map { $0.request.isAbandoned?() } == [isDropped])
+        guard isDropped else { return }
+        node.forwarded.removeFirst().done(.failed(KvError(.outcomeUnknown, "")))
+        try node.settle()
+        #expect(node.forwarded.isEmpty && node.pipeline.work.count(.client) == 1)
+    }
+
+    @Test func aClientThatKeepsSendingHasAlsoTimedOut() throws {
+        node.isLeader = false
+        client.send("SET a late")
+        try tick(5)
+        client.send("SET a later")
+        client.close(after: 0)
+        try tick(6)
+        #expect(node.forwarded.map { $0.request.isAbandoned?() } == [true])
+        node.forwarded.removeFirst().done(.failed(KvError(.outcomeUnknown, "")))
+        try node.settle()
+        #expect(node.forwarded.isEmpty)
+    }
+
+    @Test func aMergedBatchIsRepeatedWithoutItsLateWrite() throws {
+        node.adopt(owner: 8, number: 2)
+        node.isLeader = false
+        node.inOneTurn {
+            other.send("SET b waiting")
+            client.send("SET c late")
+        }
+        client.close(after: 1_000)
+        try tick(11)
+        #expect(node.forwarded.map { $0.request.isAbandoned?() } == [true])
+        node.forwarded.removeFirst().done(.failed(.dropped))
+        node.isLeader = true
+        #expect(try other.run() == ["OK"] && other.run("EXISTS c") == ["0"])
+    }
+}
