@@ -119,6 +119,27 @@ private final class TestWatch: @unchecked Sendable {
         #expect(try prefix.read().sorted() == ["delete a", "put a=1", "put ab=1"])
     }
 
+    @Test func aGuardFromAnOverwrittenEventFails() throws {
+        let rig = try Rig()
+        let (live, start) = try (rig.started(), rig.started().token)
+        try TestConnection(rig.node).run("SET a 1|SET d 1|DEL a|SET a 2")
+        try #require(rig.node.logged.count == 1)
+        for watch in [live, rig.open(.prefix(""), .after(start))] {
+            #expect(try watch.read() == ["put a=1", "put d=1", "delete a", "put a=2"])
+            let events = watch.updates.flatMap(\.events)
+            let passes = try events.map { event in
+                let read = KvTransaction(
+                    [KeyStep(event.key, .read)], guards: [KeyGuard(event.key, .version(event.version))])
+                let results = try rig.node.request(KvRequest(id: 0, .transact(read, nil)))
+                return if case .transacted(let outcome)? = results.first { outcome.isCarriedOut } else { false }
+            }
+            #expect(passes == [false, true, false, true])
+            var token = start
+            token.advance(past: events[0])
+            #expect(try rig.resumed(token) == ["put d=1", "delete a", "put a=2"])
+        }
+    }
+
     @Test func aKeyExpiresWithoutWritesAndBeforeItIsOverwritten() throws {
         let rig = try Rig()
         let watch = try rig.started()

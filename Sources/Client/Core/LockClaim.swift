@@ -74,7 +74,7 @@ package struct LockClaim: Sendable {
     /// - Parameter isListed: false for each new watch.
     package mutating func observe(_ update: WatchUpdate, isListed: inout Bool) {
         if !update.events.isEmpty { isListed = true }
-        let isTaken = update.events.contains { $0.version >= acquiredVersion && $0.value != value }
+        let isTaken = update.events.contains { $0.position.version >= acquiredVersion && $0.value != value }
         if isTaken || update.isCaughtUp && !isListed { end() }
     }
 

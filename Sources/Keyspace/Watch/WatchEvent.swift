@@ -17,9 +17,13 @@ public struct WatchEvent: Sendable, Equatable {
     /// It belongs to the initial listing.
     public let isInitial: Bool
     package let position: HistoryPosition
+    /// Its log entry changes the key again.
+    package var isOverwritten: Bool = false
 
-    /// The key's version after a put. It never decreases between the changes of a shard.
-    public var version: UInt64 { position.version }
+    /// The key's version after a put. Apart from 0, it never decreases between the changes of a shard.
+    ///
+    /// It is 0 if the same update has a later change of the key from the same log entry. A guard with that version fails.
+    public var version: UInt64 { isOverwritten ? 0 : position.version }
     /// Its approximate size in memory.
     package var bytes: Int { key.count + value.count + 128 }
 
@@ -29,6 +33,24 @@ public struct WatchEvent: Sendable, Equatable {
     ) {
         (self.kind, self.key, self.value, self.collection) = (kind, key, value, collection)
         (self.position, self.isInitial) = (position, isInitial)
+    }
+}
+
+extension [WatchEvent] {
+    /// All writes of a log entry give a key the same version, so only the last one may offer it for a guard.
+    ///
+    /// Requires that each entry's changes of a shard are adjacent, and include its last one.
+    package mutating func markOverwritten() {
+        var laterKeys: Set<[UInt8]> = []
+        for index in indices.dropLast().reversed() {
+            let next = self[index + 1]
+            guard !self[index].isInitial, !next.isInitial, self[index].position.version == next.position.version else {
+                laterKeys = []
+                continue
+            }
+            laterKeys.insert(next.key)
+            self[index].isOverwritten = laterKeys.contains(self[index].key)
+        }
     }
 }
 

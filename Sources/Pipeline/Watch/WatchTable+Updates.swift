@@ -15,6 +15,7 @@ extension WatchTable {
         // Reads from leaders and from feeds alternate, so that neither starves the other.
         if watcher.unregistered.isEmpty, response != nil || watcher.detached.isEmpty {
             if !isStarting { readFeeds(for: watcher, into: &events) }
+            events.markOverwritten()
             let catchesUp = watcher.detached.isEmpty && !exchange(&watcher.isCaughtUp, with: true)
             if !events.isEmpty || catchesUp || watcher.progressAt <= now { return update(events, for: watcher) }
         }

@@ -33,6 +33,7 @@ package struct RedisCounts: Sendable, Codable {
         case stops = "graceful stops"
         case requeued = "requeued elements"
         case watchEvents = "watch events"
+        case overwrittenEvents = "overwritten events"
         case expireEvents = "expire events"
         case listedKeys = "keys listed by watches"
         case resumedWatches = "resumed watches"

@@ -37,11 +37,13 @@ extension World {
         }
     }
 
-    private func compare(_ events: [WatchEvent], with versions: Range<UInt64>, of shard: ShardID, _ target: WatchTarget)
+    private mutating func compare(
+        _ events: [WatchEvent], with versions: Range<UInt64>, of shard: ShardID, _ target: WatchTarget
+    )
         throws
     {
         let steps = watches.changes.steps[shard]?.filter { versions.contains($0.key) } ?? [:]
-        let entries = Dictionary(grouping: events) { $0.version }
+        let entries = Dictionary(grouping: events) { $0.position.version }
         for version in Set(steps.keys).union(entries.keys).sorted() {
             let (step, received) = (steps[version], Dictionary(grouping: entries[version] ?? []) { $0.key })
             if step?.isRestart == true { try violate("a watch continues across the forced restart of shard \(shard)") }
@@ -50,6 +52,10 @@ extension World {
                 guard let own = received[key], let last = own.last else {
                     try violate("a watch misses version \(version) of \(Self.name(key))")
                 }
+                guard own.dropLast().allSatisfy({ $0.version == 0 }), last.version == version else {
+                    try violate("a watch offers \(own.map { $0.version }) as the versions of \(Self.name(key))")
+                }
+                report.redis[.overwrittenEvents] += own.count - 1
                 // One entry may create a key and delete it again.
                 var isRight =
                     (changed.contains(key) || own.count > 1 && last.kind == .delete)

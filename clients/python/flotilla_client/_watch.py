@@ -20,6 +20,7 @@ class Event:
     key: bytes
     value: bytes
     version: int
+    """It is 0 if the same log entry changes the key again, so that a guard with it fails."""
     initial: bool = False
     """It is a current key of the listing, not a change."""
     collection: str = ""

@@ -43,6 +43,7 @@ package enum WatchFrames {
                 $0.field(5, UInt64(event.position.sequence))
                 $0.field(6, event.collection ?? "")
                 $0.field(7, event.isInitial)
+                if event.isOverwritten { $0.field(8, event.position.version) }
             }
         }
         message.field(2, update.token.description)
@@ -60,10 +61,13 @@ package enum WatchFrames {
                 case .expire: .expire
                 case .unspecified, .UNRECOGNIZED: throw CodingError("watch event")
                 }
-            return WatchEvent(
+            let version = max(event.version, event.entryVersion)
+            var decoded = WatchEvent(
                 kind, key: event.key.array, value: event.value.array,
                 collection: event.collection.isEmpty ? nil : event.collection,
-                at: HistoryPosition(version: event.version, sequence: event.sequence), isInitial: event.initial)
+                at: HistoryPosition(version: version, sequence: event.sequence), isInitial: event.initial)
+            decoded.isOverwritten = event.entryVersion != 0
+            return decoded
         }
         return WatchUpdate(events: events, token: token, isCaughtUp: wire.caughtUp)
     }

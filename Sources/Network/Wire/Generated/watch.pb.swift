@@ -79,10 +79,11 @@ public nonisolated struct Flotilla_V1_WatchEvent: Sendable {
   /// Empty unless a string was put.
   public var value: Data = Data()
 
-  /// The key's version after a put. It never decreases between the changes of a shard.
+  /// The key's version after a put. Apart from 0, it never decreases between the changes of a shard.
+  /// It is 0 if the same log entry changes the key again, so that a guard with it fails.
   public var version: UInt64 = 0
 
-  /// Orders the changes that have the same shard and version.
+  /// Orders the changes of one shard and log entry.
   public var sequence: UInt32 = 0
 
   /// "hash", "list", "set", "zset" or "stream" if a collection was changed.
@@ -90,6 +91,9 @@ public nonisolated struct Flotilla_V1_WatchEvent: Sendable {
 
   /// A current key of the listing, not a change.
   public var initial: Bool = false
+
+  /// Set if `version` is 0: the version of the event's log entry. It orders events; never use it in a guard.
+  public var entryVersion: UInt64 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -229,7 +233,7 @@ nonisolated extension Flotilla_V1_WatchResponse: SwiftProtobuf.Message, SwiftPro
 
 nonisolated extension Flotilla_V1_WatchEvent: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".WatchEvent"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}type\0\u{1}key\0\u{1}value\0\u{1}version\0\u{1}sequence\0\u{1}collection\0\u{1}initial\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}type\0\u{1}key\0\u{1}value\0\u{1}version\0\u{1}sequence\0\u{1}collection\0\u{1}initial\0\u{3}entry_version\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -244,6 +248,7 @@ nonisolated extension Flotilla_V1_WatchEvent: SwiftProtobuf.Message, SwiftProtob
       case 5: try { try decoder.decodeSingularUInt32Field(value: &self.sequence) }()
       case 6: try { try decoder.decodeSingularStringField(value: &self.collection) }()
       case 7: try { try decoder.decodeSingularBoolField(value: &self.initial) }()
+      case 8: try { try decoder.decodeSingularUInt64Field(value: &self.entryVersion) }()
       default: break
       }
     }
@@ -271,6 +276,9 @@ nonisolated extension Flotilla_V1_WatchEvent: SwiftProtobuf.Message, SwiftProtob
     if self.initial != false {
       try visitor.visitSingularBoolField(value: self.initial, fieldNumber: 7)
     }
+    if self.entryVersion != 0 {
+      try visitor.visitSingularUInt64Field(value: self.entryVersion, fieldNumber: 8)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -282,6 +290,7 @@ nonisolated extension Flotilla_V1_WatchEvent: SwiftProtobuf.Message, SwiftProtob
     if lhs.sequence != rhs.sequence {return false}
     if lhs.collection != rhs.collection {return false}
     if lhs.initial != rhs.initial {return false}
+    if lhs.entryVersion != rhs.entryVersion {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
