@@ -67,6 +67,8 @@ package enum ClusterFeature: CaseIterable, Sendable {
     case fairWatches
     /// The registry has each group's fork points, and each host's diverged directories.
     case forkRecords
+    /// A shard whose clients have used up its sessions still accepts those of the nodes.
+    case reservedSessions
 
     /// The cluster version that introduced the feature.
     package var version: ClusterVersion {
@@ -79,7 +81,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .collectionMaintenance, .scriptBatches, .wakeBatches, .keyspaceNotifications: .v4
         case .shardClockRestarts, .placementBySize, .hostSettings, .compressedArchives, .backupChecks: .v5
         case .renewals, .putVersions, .fairWatches: .v5
-        case .forkRecords: .v6
+        case .forkRecords, .reservedSessions: .v6
         }
     }
 
@@ -122,6 +124,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .putVersions: "the version of a put"
         case .fairWatches: "releasing a watched key"
         case .forkRecords: "recording fork points"
+        case .reservedSessions: "reserving sessions for hosts"
         }
     }
 }

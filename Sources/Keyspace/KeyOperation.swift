@@ -47,7 +47,7 @@ public struct SessionStamp: Sendable, Equatable {
     public var sequence: UInt64
     /// Answers below this one are no longer needed.
     public var lowestUnanswered: UInt64
-    /// Whose session it is, as the server's door sees it: a hash of the client's address. 0: nobody's in particular.
+    /// Whose session it is, as the server sees it: a hash of the client's address, or 0 for a node's own session.
     public var origin: UInt32
 
     /// What no group would take.

@@ -41,6 +41,8 @@ public struct KvRequest: Sendable, Equatable {
     }
     /// The user whose rights apply to a forwarded request. It counts only if the sender has a node certificate.
     package var onBehalfOf: String?
+    /// The `SessionStamp.origin` of a forwarded write. It counts only if the sender is a node.
+    package var sessionOrigin: UInt32?
     /// Asks a node that does not serve the key to forward the request instead of returning a redirect.
     public var forward: Bool = false
     /// Lets a follower serve a read, which stays linearizable.

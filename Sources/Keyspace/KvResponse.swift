@@ -16,6 +16,8 @@ public struct KvResponse: Sendable, Equatable {
     public var result: Result
     /// The key's version after a get or a put. It is 0 otherwise, and for a put before cluster version 5.
     public var version: UInt64 = 0
+    /// The shard that keeps a write's session. It is set for a client that does not route, and so cannot know it.
+    package var shard: ShardID?
 
     public init(id: UInt64, _ result: Result) {
         self.id = id

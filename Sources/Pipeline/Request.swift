@@ -51,6 +51,8 @@ package final class Request: @unchecked Sendable {
     @exclusivity(unchecked) var onBehalfOf: String?
     /// It has the form of a forwarded request. Imports and restores of collections use that form too.
     @exclusivity(unchecked) var isForwarded: Bool = false
+    /// Its client has a session but no shard map, and needs the shard to close that session.
+    @exclusivity(unchecked) var reportsShard: Bool = false
     /// A Redis client's pop. It needs a session in cluster mode too, so the owner's leader forwards it to itself.
     @exclusivity(unchecked) var isClientPop: Bool = false
     /// It is its Redis connection's only request in flight, and its client never sees a key version.

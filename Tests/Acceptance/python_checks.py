@@ -18,6 +18,7 @@ from checks import check
 from docs_checks import code_blocks
 from harness import PROGRAM, ROOT, Unsupported, built, require, wait_for
 from managed_cluster import ManagedCluster, one_host
+from redis_checks import Line
 from watch_checks import Background
 
 PACKAGE = f"{ROOT}/clients/python"
@@ -64,6 +65,31 @@ def python_package_installs_and_works_with_tls_and_forks(variant):
         environment = dict(os.environ, PYTHONPATH=":".join([install(cluster.path, origin), *libraries]))
         program = shutil.copy(Path(__file__).with_name("python_scenarios.py"), cluster.path)
         run(sys.executable, program, cluster.endpoints, cluster.certs, "ann/", PASSWORD, env=environment)
+
+
+@check(["rocksdb"])
+def python_clients_spread_close_their_sessions_and_guard_with_events(engine):
+    with one_host(engine, shards=4).up() as cluster, Line(cluster.host.resp_port) as line:
+        flotilla = package()
+        firsts = {flotilla.Client("a:1,b:1,c:1")._requests.host() for _ in range(100)}
+        require(len(firsts) == 3, f"all clients start at {firsts}")
+
+        def open_sessions():
+            return {row["client"] for row in cluster.json("kv", "sessions") if not row["closed"]}
+
+        for number in range(20):
+            with flotilla.Client(cluster.endpoints, timeout=30) as client:
+                client.put(f"a{number}", "1")
+                client.transact([flotilla.Step.add(f"b{number}", 1)])
+        require(open_sessions() == set(), "closed clients have left sessions open")
+
+        with flotilla.Client(cluster.endpoints, timeout=30) as client, client.watch("{db0}k") as watch:
+            line.pipeline(*(("SET", "k", number) for number in range(3)))
+            require(open_sessions() == {""}, "the host's own session is counted for an address")
+            events = next(update.events for update in watch if update.events)
+            guards = [flotilla.Guard.version(event.key, event.version) for event in events]
+            passed = [bool(client.transact([flotilla.Step.get("{db0}k")], [guard])) for guard in guards]
+            require(passed == [False, False, True], f"the guards of {events} gave {passed}")
 
 
 def leader_first(cluster):

@@ -22,7 +22,10 @@ VERSION_5_PROTECTIONS = [
     "watches that other clients cannot end or crowd out",
     "lock renewals that keep the key's version",
 ]
-VERSION_6_PROTECTIONS = ["a check for lost writes before a replica is deleted"]
+VERSION_6_PROTECTIONS = [
+    "a check for lost writes before a replica is deleted",
+    "sessions for Redis writes that other clients cannot use up",
+]
 PROXY = ["--resp-proxy"]
 SCRIPT = "redis.call('pexpire', KEYS[1], 90000) return redis.call('hincrby', KEYS[1], 'a', 1)"
 

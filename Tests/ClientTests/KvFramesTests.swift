@@ -131,6 +131,7 @@ import Wire
             request.body = .batch([0] + random.bytes(), random.maybe(stamp))
         }
         (request.forward, request.followerRead) = (.random(using: &random), .random(using: &random))
+        request.sessionOrigin = random.maybe { UInt32($0.number(2)) }
         return request
     }
 

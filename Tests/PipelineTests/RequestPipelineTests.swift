@@ -197,6 +197,23 @@ import Testing
         }
     }
 
+    @Test func onlyANodeNamesTheOriginOfASession() throws {
+        let node = try TestNode()
+        node.authorizer = Authorizer(
+            AuthPolicy(), isConfirmed: true, listener: .init(requiresTLS: true, allowsAnonymous: true))
+        for (number, sender) in [Principal.node, .anonymous].enumerated() {
+            let stamp = SessionStamp(
+                token: Array(repeating: UInt8(number), count: 16), end: node.wallTime + 9_000, sequence: 1,
+                lowestUnanswered: 1)
+            var request = KvRequest(id: 0, .write(key: bytes("b"), .put(value: []), stamp))
+            request.sessionOrigin = 0
+            #expect(try node.request(request, from: Caller(sender, origin: SessionOrigin(7))) == [.written(.put)])
+        }
+        let listed = try node.request(KvRequest(id: 0, .listSessions(KvSessionQuestion(shard: 0))))
+        guard case .sessions(let sessions, _, _)? = listed.first else { throw KvError(.internal, "\(listed)") }
+        #expect(sessions.map(\.origin.rawValue) == [0, 7])
+    }
+
     @Test func aForwardedWriteKeepsItsSessionNumberAcrossRetries() throws {
         let node = try TestNode()
         node.isLeader = false

@@ -244,6 +244,25 @@ import Testing
         #expect(try bench.run(write(99_999, end: end + 1000)) == .key(.appended(length: 0)))
     }
 
+    @Test(.optimizedOnly, arguments: [ClusterVersion.v5, .v6])
+    func clientsCannotTakeTheSessionsOfNodes(version: ClusterVersion) throws {
+        let bench = try Bench.group(shards: 1)
+        _ = try bench.run(.activateVersion(VersionActivation(version, prepared: [Incarnation(high: 1, low: 1)])))
+        func accepted(_ count: Int, from origin: UInt32) throws -> Int {
+            let writes: [GroupCommand] = (0..<count).map { number in
+                let token = bigEndianBytes(UInt64(origin)) + bigEndianBytes(UInt64(number))
+                return .write(
+                    key: bytes("k"), .append(value: []),
+                    SessionStamp(
+                        token: token, end: bench.now + 10_000, sequence: 1, lowestUnanswered: 1, origin: origin))
+            }
+            return try bench.run(writes).count { $0 == .key(.appended(length: 0)) }
+        }
+        let clients = try (1...5).map { try accepted(SessionLimits.sessionsOfOriginMax, from: $0) }
+        #expect(clients.reduce(0, +) == SessionLimits.sessionsMax)
+        #expect(try accepted(2_000, from: 0) == (version == .v6 ? SessionLimits.reservedForNodes : 0))
+    }
+
     @Test func oneClientCannotTakeAllSessions() throws {
         let bench = try Bench.group(shards: 1)
         func write(_ number: Int, from origin: UInt32) -> GroupCommand {

@@ -25,14 +25,16 @@ package struct ForwardedRequest: Sendable {
 
     /// A write without a session gets one of the node's, so that its retries execute once.
     package func call(now: Duration, timeoutMax: Duration) -> KvCall {
-        let needsSession =
-            switch body {
-            case .operation(.write(_, _, nil)), .operation(.transact(_, nil)), .batch(_, nil): !isRead
-            default: false
-            }
+        var (needsSession, origin): (Bool, UInt32?) = (false, nil)
+        switch body {
+        case .operation(.write(_, _, let stamp)), .operation(.transact(_, let stamp)), .batch(_, let stamp):
+            if !isRead { (needsSession, origin) = (stamp == nil, stamp?.origin ?? SessionOrigin.unknown.rawValue) }
+        default: break
+        }
         let end = now + min(timeout ?? timeoutMax, timeoutMax) - age
         var call = KvCall(subject, isWrite: needsSession, changes: !isRead, end: end)
         (call.onBehalfOf, call.isAbandoned, call.relaysSessionErrors) = (onBehalfOf, isAbandoned, !needsSession)
+        call.sessionOrigin = origin
         if needsOutcome { call.resolutionDeadline = now + Self.resolutionTimeout }
         if timeout == nil, case .batch = body { call.attemptExtension = Self.executionTimeout }
         if case .operation(.scan(let scan)) = body { call.hasShardList = scan.shards != nil }

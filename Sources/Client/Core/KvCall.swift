@@ -61,6 +61,8 @@ package struct KvCall: Sendable {
     package var relaysSessionErrors: Bool = false
     /// The original caller of a forwarded request.
     package var onBehalfOf: String?
+    /// Whose session a forwarded write has.
+    package var sessionOrigin: UInt32?
     /// The first attempt of a read may go to any replica. Retries go to the leader.
     package var allowsFollower: Bool = false
     /// The request scans several shards. If a group cannot serve them together, its error is the result.
@@ -434,7 +436,7 @@ extension KvCall {
         var request: KvRequest = KvRequest(id: 0, config: ask.config, cluster: ask.cluster, body: body)
         // The forwarding node has authorized the write, and needs its result even if the user is revoked meanwhile.
         request.onBehalfOf = mustResolve ? nil : onBehalfOf
-        request.followerRead = ask.isFollowerRead
+        (request.sessionOrigin, request.followerRead) = (sessionOrigin, ask.isFollowerRead)
         return request
     }
 }

@@ -18,7 +18,7 @@ extension StoreVerifier {
                 guard let count, shard.index < count else {
                     throw .corruption(place: "shard \(shard) of \(count.map(String.init) ?? "no") shards")
                 }
-                if record.sessions < 0 || record.sessions > SessionLimits.sessionsMax {
+                if record.sessions < 0 || record.sessions > SessionLimits.sessionsMax + SessionLimits.reservedForNodes {
                     damage("shard \(shard) of \(group.title)", "its record counts \(record.sessions) sessions")
                 }
             }

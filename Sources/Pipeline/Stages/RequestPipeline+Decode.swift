@@ -1,4 +1,5 @@
 internal import Bytes
+internal import FlotillaAuth
 internal import FlotillaDataModel
 internal import FlotillaSharding
 package import Keyspace
@@ -59,6 +60,12 @@ extension RequestPipeline: KvHandler {
         let decoded: Request = Request(operation, session: session, forwards: forwards, id: request.id, sink: sink)
         decoded.onBehalfOf = request.onBehalfOf
         decoded.isForwarded = request.isForwarded
+        decoded.reportsShard = request.forward && session != nil
+        if let origin = request.sessionOrigin,
+            (try? host.authorizer.require(.node, of: decoded.caller.principal)) != nil
+        {
+            decoded.session?.origin = origin
+        }
         decoded.isFollowerRead = request.followerRead
         if case .scan(let scan) = operation, scan.shards == [] { decoded.routing = .remote }
         return decoded

@@ -8,7 +8,7 @@ extension RequestPipeline {
         let error: KvError? = if case .failed(let error) = result { error } else { nil }
         if request.routing != .remote { group?.count(request, executed: 1, error: error) }
         let unmasked = request.sessionMask.map { unmask(result, $0) } ?? result
-        request.sink.send(KvResponse(id: request.id, unmasked, version: version))
+        send(KvResponse(id: request.id, unmasked, version: version), to: request)
         work.end(request.kind)
     }
 
@@ -16,7 +16,16 @@ extension RequestPipeline {
         releaseSpace(of: request)
         let count = request.single != nil ? 1 : request.batch?.executedCount(results: outcome.answers.count) ?? 1
         if request.routing != .remote { group?.count(request, executed: count, error: nil) }
-        request.sink.send(outcome, for: request.id)
+        if request.reportsShard {
+            send(KvResponse(id: request.id, .transacted(outcome.released)), to: request)
+        } else {
+            request.sink.send(outcome, for: request.id)
+        }
         work.end(request.kind)
+    }
+
+    private func send(_ response: consuming KvResponse, to request: Request) {
+        if request.reportsShard { response.shard = request.shard }
+        request.sink.send(response)
     }
 }

@@ -432,10 +432,11 @@ public struct GroupMachine: StateMachine {
         }
         try evictExpired(key.shard, now: now, at: index, in: &context)
         let known = try self.index(of: key.shard, in: context)
-        guard shards[key.shard] != nil, known.open < SessionLimits.sessionsMax else {
+        let reserve = stamp.origin == 0 && version.supports(.reservedSessions) ? SessionLimits.reservedForNodes : 0
+        guard shards[key.shard] != nil, known.open < SessionLimits.sessionsMax + reserve else {
             return .failure(.busy("shard \(key.shard) has \(SessionLimits.sessionsMax) sessions"))
         }
-        guard known.count < SessionLimits.rowsMax else {
+        guard known.count < SessionLimits.rowsMax + reserve else {
             return .failure(
                 .busy("shard \(key.shard) has reached its limit of \(SessionLimits.rowsMax) recently closed sessions"))
         }

@@ -258,6 +258,8 @@ public enum SessionLimits {
     public static let rowsMax = 65_536
     /// The same of one client address.
     public static let rowsOfOriginMax = 16_384
+    /// The nodes' own sessions, which carry all writes of Redis clients, may exceed both totals by this much.
+    public static let reservedForNodes: Int = 1_024
     /// A session that its client has closed is remembered for so long, or to its end.
     public static let closedLifetime: Milliseconds = 300_000
     /// Bytes of a session's row in one shard: 4,000 answers of puts whose client has not said that it has them, fewer of

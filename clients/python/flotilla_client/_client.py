@@ -55,11 +55,11 @@ class Client:
         return f"Client({self._requests.hosts!r})"
 
     def close(self) -> None:
-        """Releases the client's locks, closes its registrations, ends its watches and disconnects."""
+        """Releases the client's locks, closes its registrations and sessions, ends its watches and disconnects."""
         deadline = now() + self._requests.timeout
         for keeper in list(self._keepers):
             keeper._close(deadline)
-        self._requests.channels.close()
+        self._requests.close()
 
     def __enter__(self) -> Client:
         return self

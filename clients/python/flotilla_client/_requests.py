@@ -5,7 +5,8 @@ from __future__ import annotations
 import os
 import random
 import time
-from collections.abc import Iterator
+from collections import deque
+from collections.abc import Iterator, MutableSequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -20,6 +21,9 @@ BACKOFF_SECONDS_MIN = 0.01
 BACKOFF_SECONDS_MAX = 0.5
 # A shard keeps a limited number of sessions, and short-lived processes leave theirs behind.
 SESSION_SECONDS = 60.0
+# Sessions that are not closed within this time are left to expire.
+CLOSE_SECONDS = 1.0
+RETIRED_SESSIONS_MAX = 256
 
 # It leaves the application's generator alone, and differs between forked processes.
 _random = random.SystemRandom()
@@ -64,6 +68,7 @@ class _Session:
     sequence: int = 0
     token: bytes = field(default_factory=lambda: os.urandom(16))
     pid: int = field(default_factory=os.getpid)
+    shards: set[int] = field(default_factory=set)
 
 
 class Requests:
@@ -71,6 +76,8 @@ class Requests:
         self.hosts, self.channels, self.timeout = hosts, channels, timeout
         self._current = hosts[0]
         self._idle_sessions: list[_Session] = []
+        # They take no more writes, but the shards still keep them.
+        self._retired_sessions: deque[_Session] = deque(maxlen=RETIRED_SESSIONS_MAX)
         self._clock_offset = 0.0
 
     def host(self) -> str:
@@ -91,19 +98,34 @@ class Requests:
             return self._attempts(request, deadline, None)
         session = self._take_session()
         try:
-            return self._attempts(request, deadline, session)
+            response = self._attempts(request, deadline, session)
+            if response.HasField("shard"):
+                session.shards.add(response.shard)
+            return response
         finally:
             self._idle_sessions.append(session)
 
+    def close(self) -> None:
+        """Closes the sessions that have no write in flight, and disconnects."""
+        deadline = now() + min(CLOSE_SECONDS, self.timeout)
+        try:
+            for sessions in (self._idle_sessions, self._retired_sessions):
+                while session := _pop(sessions):
+                    if session.pid == os.getpid() and (time.time() + self._clock_offset) * 1000 < session.end_ms:
+                        for shard in session.shards:
+                            self.send({"session": session.token, "close_session": {"shard": shard}}, deadline)
+        except FlotillaError:
+            pass
+        finally:
+            self.channels.close()
+
     def _take_session(self) -> _Session:
-        while True:
-            try:
-                session = self._idle_sessions.pop()
-            except IndexError:
-                return self._new_session()
+        while session := _pop(self._idle_sessions):
             # With its parent's session, a forked child would get the results of the parent's writes.
             if session.pid == os.getpid() and now() < session.usable_until:
                 return session
+            self._retired_sessions.append(session)
+        return self._new_session()
 
     def _new_session(self) -> _Session:
         end = time.time() + self._clock_offset + SESSION_SECONDS + self.timeout
@@ -149,6 +171,14 @@ class Requests:
         if is_uncertain:
             raise OutcomeUnknownError(f"the write may or may not have been executed: {error}")
         raise error
+
+
+def _pop(sessions: MutableSequence[_Session]) -> _Session | None:
+    """Another thread may take the last one at any time."""
+    try:
+        return sessions.pop()
+    except IndexError:
+        return None
 
 
 def _encode(request: Any, session: _Session | None) -> bytes:

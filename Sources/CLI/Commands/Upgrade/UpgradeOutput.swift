@@ -41,6 +41,7 @@ struct UpgradeOutput: Encodable {
         .fairWatches: "watches that other clients cannot end or crowd out",
         .renewals: "lock renewals that keep the key's version",
         .forkRecords: "a check for lost writes before a replica is deleted",
+        .reservedSessions: "sessions for Redis writes that other clients cannot use up",
     ]
 
     var state: State

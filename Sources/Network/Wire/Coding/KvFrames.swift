@@ -132,6 +132,7 @@ extension KvRequest {
         var found: (number: UInt64, fields: PlainFields)?
         var batch: [UInt8]?
         var user: String?
+        var origin: UInt32?
         var (forwards, allowsFollower) = (false, false)
         var reader = ProtobufReader(bytes)
         do throws(CodingError) {
@@ -149,6 +150,7 @@ extension KvRequest {
                 case (30, .bytes):
                     user = String(validating: try reader.blob(), as: UTF8.self)
                     guard user?.isEmpty == false else { return nil }
+                case (31, .varint): origin = UInt32(truncatingIfNeeded: try reader.varint())
                 case (10...14, .bytes):
                     guard found == nil, let fields = PlainFields(try reader.blob()) else { return nil }
                     found = (field.number, fields)
@@ -168,7 +170,7 @@ extension KvRequest {
         if let batch {
             guard found == nil else { return nil }
             self.init(id: id, config: config, cluster: cluster, body: .batch(batch, stamp.token.isEmpty ? nil : stamp))
-            (onBehalfOf, forward, followerRead) = (user, forwards, allowsFollower)
+            (onBehalfOf, sessionOrigin, forward, followerRead) = (user, origin, forwards, allowsFollower)
             return
         }
         guard let found else { return nil }
@@ -178,7 +180,7 @@ extension KvRequest {
         case 10:
             guard fields.second == nil, fields.third == nil else { return nil }
             self.init(id: id, config: config, cluster: cluster, .get(key: key))
-            (onBehalfOf, forward, followerRead) = (user, forwards, allowsFollower)
+            (onBehalfOf, sessionOrigin, forward, followerRead) = (user, origin, forwards, allowsFollower)
             return
         case 11: write = .put(value: fields.second ?? [])
         case 12: write = .append(value: fields.second ?? [])
@@ -188,7 +190,7 @@ extension KvRequest {
         guard found.number == 14 || fields.third == nil, found.number != 13 || fields.second == nil else { return nil }
         let operation = Operation.write(key: key, write, stamp.token.isEmpty ? nil : stamp)
         self.init(id: id, config: config, cluster: cluster, operation)
-        (onBehalfOf, forward, followerRead) = (user, forwards, allowsFollower)
+        (onBehalfOf, sessionOrigin, forward, followerRead) = (user, origin, forwards, allowsFollower)
     }
 
     fileprivate func write(to message: inout ByteWriter) {
@@ -208,6 +210,7 @@ extension KvRequest {
         message.field(8, forward)
         message.field(9, followerRead)
         if let onBehalfOf { message.field(30, onBehalfOf) }
+        if let sessionOrigin { message.optionalField(31, UInt64(sessionOrigin)) }
         switch operation {
         case .get(let key): message.field(10, expecting: key.count + 2) { $0.field(1, key) }
         case .write(let key, let write, _): write.write(key, to: &message, expecting: payloadBytes)
@@ -352,6 +355,7 @@ extension KvResponse {
 
     fileprivate func write(to message: inout ByteWriter) {
         message.field(1, id)
+        if let shard { message.optionalField(2, UInt64(shard.rawValue)) }
         switch result {
         case .value(let value):
             message.field(10, expecting: (value?.count ?? 0) + 8) {

@@ -287,6 +287,17 @@ public nonisolated struct Flotilla_V1_Request: @unchecked Sendable {
     set {_uniqueStorage()._onBehalfOf = newValue}
   }
 
+  /// Between nodes: the hash of the address of the client that owns the session, or 0 for the sender's own session.
+  /// With TLS, it is ignored without a node certificate.
+  public var sessionOrigin: UInt32 {
+    get {_storage._sessionOrigin ?? 0}
+    set {_uniqueStorage()._sessionOrigin = newValue}
+  }
+  /// Returns true if `sessionOrigin` has been explicitly set.
+  public var hasSessionOrigin: Bool {_storage._sessionOrigin != nil}
+  /// Clears the value of `sessionOrigin`. Subsequent reads from it will return its default value.
+  public mutating func clearSessionOrigin() {_uniqueStorage()._sessionOrigin = nil}
+
   public var op: OneOf_Op? {
     get {return _storage._op}
     set {_uniqueStorage()._op = newValue}
@@ -1151,6 +1162,16 @@ public nonisolated struct Flotilla_V1_Response: Sendable {
 
   public var id: UInt64 = 0
 
+  /// For a write with a session and `forward`: the shard that keeps the session, for `CloseSession`.
+  public var shard: UInt32 {
+    get {_shard ?? 0}
+    set {_shard = newValue}
+  }
+  /// Returns true if `shard` has been explicitly set.
+  public var hasShard: Bool {self._shard != nil}
+  /// Clears the value of `shard`. Subsequent reads from it will return its default value.
+  public mutating func clearShard() {self._shard = nil}
+
   public var result: Flotilla_V1_Response.OneOf_Result? = nil
 
   public var get: Flotilla_V1_GetResult {
@@ -1241,6 +1262,8 @@ public nonisolated struct Flotilla_V1_Response: Sendable {
   }
 
   public init() {}
+
+  fileprivate var _shard: UInt32? = nil
 }
 
 public nonisolated struct Flotilla_V1_GetResult: Sendable {
@@ -1588,7 +1611,7 @@ nonisolated extension Flotilla_V1_SessionResponse: SwiftProtobuf.Message, SwiftP
 
 nonisolated extension Flotilla_V1_Request: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Request"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}session\0\u{3}session_end_ms\0\u{1}sequence\0\u{3}lowest_unanswered\0\u{1}config\0\u{1}cluster\0\u{1}forward\0\u{3}follower_read\0\u{1}get\0\u{1}put\0\u{1}append\0\u{1}delete\0\u{3}compare_and_set\0\u{1}scan\0\u{3}close_session\0\u{3}list_sessions\0\u{1}transaction\0\u{3}scan_range\0\u{3}history_query\0\u{4}\u{a}on_behalf_of\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}session\0\u{3}session_end_ms\0\u{1}sequence\0\u{3}lowest_unanswered\0\u{1}config\0\u{1}cluster\0\u{1}forward\0\u{3}follower_read\0\u{1}get\0\u{1}put\0\u{1}append\0\u{1}delete\0\u{3}compare_and_set\0\u{1}scan\0\u{3}close_session\0\u{3}list_sessions\0\u{1}transaction\0\u{3}scan_range\0\u{3}history_query\0\u{4}\u{a}on_behalf_of\0\u{3}session_origin\0")
 
   fileprivate class _StorageClass {
     var _id: UInt64 = 0
@@ -1601,6 +1624,7 @@ nonisolated extension Flotilla_V1_Request: SwiftProtobuf.Message, SwiftProtobuf.
     var _forward: Bool = false
     var _followerRead: Bool = false
     var _onBehalfOf: String = String()
+    var _sessionOrigin: UInt32? = nil
     var _op: Flotilla_V1_Request.OneOf_Op?
 
       // This property is used as the initial default value for new instances of the type.
@@ -1622,6 +1646,7 @@ nonisolated extension Flotilla_V1_Request: SwiftProtobuf.Message, SwiftProtobuf.
       _forward = source._forward
       _followerRead = source._followerRead
       _onBehalfOf = source._onBehalfOf
+      _sessionOrigin = source._sessionOrigin
       _op = source._op
     }
   }
@@ -1789,6 +1814,7 @@ nonisolated extension Flotilla_V1_Request: SwiftProtobuf.Message, SwiftProtobuf.
           }
         }()
         case 30: try { try decoder.decodeSingularStringField(value: &_storage._onBehalfOf) }()
+        case 31: try { try decoder.decodeSingularUInt32Field(value: &_storage._sessionOrigin) }()
         default: break
         }
       }
@@ -1878,6 +1904,9 @@ nonisolated extension Flotilla_V1_Request: SwiftProtobuf.Message, SwiftProtobuf.
       if !_storage._onBehalfOf.isEmpty {
         try visitor.visitSingularStringField(value: _storage._onBehalfOf, fieldNumber: 30)
       }
+      try { if let v = _storage._sessionOrigin {
+        try visitor.visitSingularUInt32Field(value: v, fieldNumber: 31)
+      } }()
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1897,6 +1926,7 @@ nonisolated extension Flotilla_V1_Request: SwiftProtobuf.Message, SwiftProtobuf.
         if _storage._forward != rhs_storage._forward {return false}
         if _storage._followerRead != rhs_storage._followerRead {return false}
         if _storage._onBehalfOf != rhs_storage._onBehalfOf {return false}
+        if _storage._sessionOrigin != rhs_storage._sessionOrigin {return false}
         if _storage._op != rhs_storage._op {return false}
         return true
       }
@@ -3238,7 +3268,7 @@ nonisolated extension Flotilla_V1_Pair: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension Flotilla_V1_Response: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Response"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{2}\u{9}get\0\u{1}put\0\u{1}append\0\u{1}delete\0\u{3}compare_and_set\0\u{1}scan\0\u{1}error\0\u{1}sessions\0\u{1}transaction\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}shard\0\u{2}\u{8}get\0\u{1}put\0\u{1}append\0\u{1}delete\0\u{3}compare_and_set\0\u{1}scan\0\u{1}error\0\u{1}sessions\0\u{1}transaction\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3247,6 +3277,7 @@ nonisolated extension Flotilla_V1_Response: SwiftProtobuf.Message, SwiftProtobuf
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularUInt64Field(value: &self.id) }()
+      case 2: try { try decoder.decodeSingularUInt32Field(value: &self._shard) }()
       case 10: try {
         var v: Flotilla_V1_GetResult?
         var hadOneofValue = false
@@ -3377,6 +3408,9 @@ nonisolated extension Flotilla_V1_Response: SwiftProtobuf.Message, SwiftProtobuf
     if self.id != 0 {
       try visitor.visitSingularUInt64Field(value: self.id, fieldNumber: 1)
     }
+    try { if let v = self._shard {
+      try visitor.visitSingularUInt32Field(value: v, fieldNumber: 2)
+    } }()
     switch self.result {
     case .get?: try {
       guard case .get(let v)? = self.result else { preconditionFailure() }
@@ -3421,6 +3455,7 @@ nonisolated extension Flotilla_V1_Response: SwiftProtobuf.Message, SwiftProtobuf
 
   public static func ==(lhs: Flotilla_V1_Response, rhs: Flotilla_V1_Response) -> Bool {
     if lhs.id != rhs.id {return false}
+    if lhs._shard != rhs._shard {return false}
     if lhs.result != rhs.result {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true

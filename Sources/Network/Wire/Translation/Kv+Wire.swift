@@ -63,6 +63,7 @@ extension KvRequest {
         forward = wire.forward
         followerRead = wire.followerRead
         onBehalfOf = wire.onBehalfOf.isEmpty ? nil : wire.onBehalfOf
+        sessionOrigin = wire.hasSessionOrigin ? wire.sessionOrigin : nil
     }
 
     public var wire: Flotilla_V1_Request {
@@ -73,6 +74,7 @@ extension KvRequest {
         wire.forward = forward
         wire.followerRead = followerRead
         wire.onBehalfOf = onBehalfOf ?? ""
+        if let sessionOrigin { wire.sessionOrigin = sessionOrigin }
         switch operation {
         case .get(let key): wire.get.key = Data(key)
         case .closeSession(let shard, let token):
@@ -169,6 +171,7 @@ extension KvResponse {
             case nil: Self.unknownResult
             }
         self.init(id: wire.id, result, version: max(wire.get.version, wire.put.version))
+        shard = wire.hasShard ? ShardID(wire.shard) : nil
     }
 
     private static let unknownResult = Result.failed(
@@ -177,6 +180,7 @@ extension KvResponse {
     public var wire: Flotilla_V1_Response {
         var wire = Flotilla_V1_Response()
         wire.id = id
+        if let shard { wire.shard = shard.rawValue }
         switch result {
         case .value(let value):
             wire.get.found = value != nil

@@ -59,7 +59,11 @@ final class KvUnaryCall: StreamSpeaker {
         if caller.hasExpired { return change { $0.status = .failed(.deadlineExceeded) } }
         if case .failed(let error) = response.result { return change { $0.status = .failed(RPCError(error)) } }
         let lease = response.payloadBytes < Self.countedBytesMin ? nil : account.charge(response.payloadBytes)
-        change { ($0.answer, $0.lease) = (KvResponse(id: $0.id, response.result, version: response.version), lease) }
+        change { state in
+            var answer = response
+            answer.id = state.id
+            (state.answer, state.lease) = (answer, lease)
+        }
     }
 
     private func change(_ body: (inout State) -> Void) {
