@@ -12,6 +12,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from unittest import mock
 
 from auth_cluster import PASSWORD, SecureHosts
 from checks import check
@@ -97,13 +98,17 @@ def leader_first(cluster):
     return leader, [host.address for host in sorted(cluster.hosts, key=lambda host: host is not leader)]
 
 
+def client_in_order(hosts):
+    with mock.patch.object(package()._requests._random, "sample", lambda items, _: list(items)):
+        return package().Client(hosts, timeout=30)
+
+
 @check(["mixed"], waits=True)
 def python_calls_and_watches_leave_a_silent_host_and_write_once(engine):
     with ManagedCluster(engine, shards=2).up() as cluster:
         silent, hosts = leader_first(cluster)
         flotilla = package()
-        with (ThreadPoolExecutor(4) as pool, flotilla.Client(hosts, timeout=30) as client,
-              flotilla.Client(hosts, timeout=30) as observer):
+        with ThreadPoolExecutor(4) as pool, client_in_order(hosts) as client, client_in_order(hosts) as observer:
             watch, sums, seen, stop = observer.watch("sum"), [], [], threading.Event()
 
             def add():
@@ -131,7 +136,7 @@ def python_swift_and_cli_holders_exclude_each_other_through_a_killed_host(engine
         victim, hosts = leader_first(cluster)
         log = stack.enter_context(open(f"{cluster.path}/turns", "a", buffering=1))
         pool = stack.enter_context(ThreadPoolExecutor(1))
-        client = stack.enter_context(package().Client(hosts, timeout=30))
+        client = stack.enter_context(client_in_order(hosts))
 
         def turns():
             return [line.split() for line in Path(log.name).read_text().splitlines()]

@@ -30,7 +30,7 @@ class Client:
     one host after another until `timeout`, and executes a write at most once.
 
     Args:
-        hosts: HOST:PORT addresses, as a list or separated by commas.
+        hosts: HOST:PORT addresses, as a list or separated by commas. Each client tries them in its own random order.
         ca_file: the cluster's CA certificate. It enables TLS.
         cert_file, key_file: a client certificate, which logs in as the user that it names.
         user, password: a login without a client certificate.

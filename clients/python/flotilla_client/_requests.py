@@ -72,9 +72,13 @@ class _Session:
 
 
 class Requests:
+    _order: list[str]
+    _current: str
+    _pid: int
+
     def __init__(self, hosts: list[str], channels: Channels, timeout: float) -> None:
         self.hosts, self.channels, self.timeout = hosts, channels, timeout
-        self._current = hosts[0]
+        self._shuffle()
         self._idle_sessions: list[_Session] = []
         # They take no more writes, but the shards still keep them.
         self._retired_sessions: deque[_Session] = deque(maxlen=RETIRED_SESSIONS_MAX)
@@ -84,11 +88,18 @@ class Requests:
         """The host to ask next."""
         if self.channels.is_closed:
             raise RefusedError("the client is closed")
+        if self._pid != os.getpid():
+            self._shuffle()
         return self._current
 
     def leave(self, host: str) -> None:
         if self._current == host:
-            self._current = self.hosts[(self.hosts.index(host) + 1) % len(self.hosts)]
+            self._current = self._order[(self._order.index(host) + 1) % len(self._order)]
+
+    def _shuffle(self) -> None:
+        """Clients with the same list, and forked workers, spread over the hosts. So do those of a failed host."""
+        self._order = _random.sample(self.hosts, len(self.hosts))
+        self._current, self._pid = self._order[0], os.getpid()
 
     def send(self, operation: dict[str, Any], deadline: float | None = None, *, is_write: bool = False) -> Any:
         """Returns the Response. The deadline is a time of `now`, and is at most the client's timeout away."""
