@@ -156,6 +156,8 @@ let sandboxSource: String = #"""
                    tostring type xpcall _VERSION]]):gmatch("%S+") do
       globals[name] = _G[name]
     end
+    -- Valkey's name.
+    globals.server = globals.redis
     globals._G = proxy(globals)
     setmetatable(globals, {__index = function(_, name)
       error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)

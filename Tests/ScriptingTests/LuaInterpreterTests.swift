@@ -36,6 +36,7 @@ private let doubling = "local t = {} for i = 1, 60 do t = {t, t} end "
         ("return {-3.99, true, false}", .array([.integer(-3), .integer(1), .null])),
         ("redis.setresp(3) return false", .boolean(false)),
         ("return redis.call('set', 'k', 1)", .ok),
+        ("return server == redis and server.call('incrby', 'k', 2)", .integer(2)),
         ("return redis.call('get', 'k') == false", .integer(1)),
         ("redis.call('set', 'k', 1) return redis.pcall('lpop', 'k')", .wrongType),
         ("redis.call('set', 'k', 1, 'ex', 50) return redis.call('ttl', 'k')", .integer(50)),
