@@ -265,6 +265,20 @@ import Testing
         #expect(!isMuted("PING"))
     }
 
+    @Test func noReplyCanBeCached() {
+        var said = conversation()
+        func fails(_ line: String) -> Bool { if case .error? = say(&said, line) { true } else { false } }
+        for options in ["ON OPTIN", "on noloop optin", "OFF"] { #expect(say(&said, "CLIENT TRACKING \(options)") == .ok) }
+        for options in ["ON", "ON OPTOUT", "ON BCAST", "ON OPTIN BCAST", "ON REDIRECT 1", "OPTIN"] {
+            #expect(fails("CLIENT TRACKING \(options)"))
+        }
+        // These are the two pipelines of valkey-go's DoCache.
+        #expect(fails("CLIENT CACHING YES") && !said.takesGetsPlainly)
+        #expect(["GET k", "GET k"].map(fails) == [true, false])
+        let lines = ["CLIENT CACHING YES", "MULTI", "PTTL k", "GET k", "EXEC", "GET k"]
+        #expect(lines.map(fails) == [true, false, true, true, true, false])
+    }
+
     /// Somebody's web page may have a browser ask this port.
     @Test func aBrowserIsShownOut() {
         var said = conversation()

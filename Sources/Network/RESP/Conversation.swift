@@ -131,6 +131,9 @@ public struct Conversation: Sendable {
     private var stamp: SessionStamp?
     /// This command has said it.
     private var isNumbering = false
+    /// The client would cache the reply of the next command or transaction. It pipelines that behind `CLIENT CACHING`
+    /// and ignores the refusal, so the read must fail too.
+    private var wouldCache: Bool = false
     /// The node answers for the keys of all others too.
     package let isProxied: Bool
     /// The connection is to a Sentinel port, which has no keys and only its own channels.
@@ -154,7 +157,8 @@ public struct Conversation: Sendable {
 
     /// A `GET` would be read and answered, and change nothing here but `lastCommand`.
     public var takesGetsPlainly: Bool {
-        isKnown && !isSentinel && transaction == nil && replies == .on && stamp == nil && subscriptions.isEmpty
+        isKnown && transaction == nil && replies == .on && stamp == nil && subscriptions.isEmpty && !wouldCache
+            && !isSentinel
     }
 
     /// The same as `hear` for a `GET`, without the table lookup. Requires `takesGetsPlainly`.
@@ -190,6 +194,7 @@ public struct Conversation: Sendable {
         let turn = command(&self)
         // A number is for the next command, whatever becomes of it, or for the transaction that it is said in or before.
         if transaction == nil, !isNumbering { stamp = nil }
+        if wouldCache, transaction == nil, lastCommand != "client|caching" { wouldCache = false }
         if decidesReplies { return (turn, false) }
         // Holds for one command.
         if before == .skip { replies = .on }
@@ -235,6 +240,7 @@ public struct Conversation: Sendable {
         }
         seed &+= 1
         let request = known.parse(words, in: database, scripts: scripts, seed: seed)
+        if wouldCache, case .execute = request { return refuse(RESPValue(ReplyError.noCaching)) }
         if transaction != nil { return queue(request, of: known, words) }
         switch request {
         case .say(let answer): return .say(answer)
@@ -351,6 +357,9 @@ public struct Conversation: Sendable {
             // Who wants no answers wants none after the next command either.
             if replies != .skip || self.replies != .off { self.replies = replies }
             return replies == .on ? .say(.ok) : .silence
+        case .cacheNext:
+            wouldCache = true
+            return .say(RESPValue(ReplyError.noCaching))
         case .kill(let filter):
             if let user = filter.user, !login.hasUser(user) {
                 return .say(RESPValue(ReplyError("ERR No such user '\(user)'")))

@@ -2,6 +2,12 @@ internal import FlotillaAuth
 internal import FlotillaDataModel
 internal import Keyspace
 
+extension ReplyError {
+    static let noCaching: ReplyError = ReplyError(
+        "ERR client-side caching is not supported; disable it in the client, for example with DisableCache in valkey-go"
+    )
+}
+
 extension Command {
     private static let flags = ["noscript", "loading", "stale", "fast"]
     private static let open = flags + ["no_auth"]
@@ -103,6 +109,20 @@ extension Command {
         },
         Command("client|no-evict", 3, .authenticated, flags, "Has no effect.", make: nothing),
         Command("client|no-touch", 3, .authenticated, flags, "Does nothing: nothing is evicted.", make: nothing),
+        Command("client|tracking", -3, .authenticated, flags, "Accepts OFF, and ON OPTIN, which tracks nothing.") {
+            words in
+            var options: [String] = []
+            while words.remaining > 0 { options.append(try words.keyword()) }
+            guard [["OFF"], ["ON", "OPTIN"]].contains(options.filter { $0 != "NOLOOP" }) else {
+                throw ReplyError.noCaching
+            }
+            return .say(.ok)
+        },
+        Command("client|caching", 3, .authenticated, flags, "Fails, and so does the read that would be cached.") {
+            words in
+            guard try words.keyword() == "YES" else { throw ReplyError.noCaching }
+            return .turn(.cacheNext)
+        },
         Command("client|kill", -3, .admin, flags, "Closes connections.") { words in
             .turn(.kill(try filter(words)))
         },

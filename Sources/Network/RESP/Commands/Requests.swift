@@ -85,6 +85,8 @@ enum ConnectionTurn: Sendable {
     case setName([UInt8])
     case setInfo(String, [UInt8])
     case replies(Replies)
+    /// `CLIENT CACHING YES`.
+    case cacheNext
     case kill(ClientFilter)
     /// The next write has this place in a session.
     case number(SessionStamp)
