@@ -50,7 +50,8 @@ public final class GroupNode: Sendable {
         let watches = WatchHub(pipeline)
         forwarder = host.forwarder
         let (broker, waits) = (PubSubBroker(group), pipeline.waits)
-        let caches = SharedCaches(group, pipeline.cursors)
+        let meters = options.respPort.map { _ in RedisMeters() }
+        let caches = SharedCaches(group, pipeline.cursors, meters?.clients)
         let notifier = KeyspaceNotifier(group, broker, feed: feed) { controllers }
         @Sendable func adopt(_ map: ShardMap) {
             // First, because CONFIG SET returns once the pipeline has the map.
@@ -60,7 +61,6 @@ public final class GroupNode: Sendable {
             source.adopt(map)
             host.forwarder.adopt(map)
         }
-        let meters = options.respPort.map { _ in RedisMeters() }
         let status = StatusService(node: node) { status, isExact, shards in
             try group.complete(&status, isExact: isExact, exactShards: shards)
             arrivals.complete(&status)

@@ -5,6 +5,7 @@ import hashlib
 import http.client
 import itertools
 import os
+import re
 import socket
 import subprocess
 import sys
@@ -23,6 +24,7 @@ from gateway_checks import PlainRedis, expect, get
 from harness import Failure, free_ports, require, wait_for
 from managed_cluster import ManagedCluster, two_groups
 from readiness_checks import frozen, wait_ready
+from redis_checks import Line
 from rpc import kv_pb2
 
 CELERY_TASK = """
@@ -187,6 +189,32 @@ def proxy_cursors_cross_hosts_and_shards(engine):
         clients = [PlainRedis(host.resp_port) for host in cluster.hosts]
         keys = fill(clients[0])
         expect(scan(clients), keys)
+
+
+@check(["rocksdb"])
+def redis_clients_are_listed_and_killed_through_any_host(engine):
+    with ManagedCluster(engine, shards=1).up() as cluster, ExitStack() as stack:
+        lines = [stack.enter_context(Line(host.resp_port)) for host in cluster.hosts for _ in range(2)]
+        admin, ids = lines[0], [int(line.ask("CLIENT", "ID")[1:]) for line in lines]
+        require(len(set(ids)) == len(ids) and max(ids) < 2**53, f"the IDs are {ids}")
+        for number, line in enumerate(lines):
+            line.ask("CLIENT", "SETNAME", f"worker{number}")
+
+        def listed(*words):
+            return sorted(map(int, re.findall(rb" name=worker(\d)", admin.ask("CLIENT", "LIST", *words))))
+
+        wait_for("the clients of all hosts", lambda: listed() == [0, 1, 2, 3, 4, 5])
+        expect(listed("ID", ids[1], ids[2], ids[4]), [1, 2, 4])
+        expect(admin.ask("CLIENT", "KILL", "TYPE", "master"), b":0")
+        expect(admin.ask("CLIENT", "KILL", "ID", ids[2]), b":1")
+        expect(admin.ask("CLIENT", "KILL", f"127.0.0.1:{lines[4].socket.getsockname()[1]}"), b"+OK")
+        expect([lines[2].answer(), lines[4].answer()], [b"(closed)"] * 2)
+        expect([lines[number].ask("PING") for number in (0, 1, 3, 5)], [b"+PONG"] * 4)
+        with frozen([cluster.hosts[2]]):
+            expect(listed(), [0, 1, 3])
+        wait_for("the resumed host", lambda: listed() == [0, 1, 3, 5])
+        expect(admin.ask("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "no"), b":4")
+        expect([lines[number].answer() for number in (0, 1, 3, 5)], [b"(closed)"] * 4)
 
 
 @check(["mixed"])

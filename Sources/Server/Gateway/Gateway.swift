@@ -73,7 +73,8 @@ package final class Gateway: Sendable {
             ControllerLink(state.cluster?.controllers ?? [], learned: [], security: options.outgoing)
         }
         maps = MapFollower(state: state, locator: locator, pipeline: pipeline, forwarder: host.forwarder)
-        (caches, statusCalls) = (SharedCaches(state, pipeline.cursors), StatusCalls(security: options.outgoing))
+        caches = SharedCaches(state, pipeline.cursors, meters.clients)
+        statusCalls = StatusCalls(security: options.outgoing)
         if let cluster { state.follow(cluster) }
         if state.cluster != nil {
             maps.loadStoredMap()

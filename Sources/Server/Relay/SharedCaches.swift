@@ -6,6 +6,7 @@ internal import Synchronization
 /// Shares scripts and `SCAN` cursors between nodes, because a client's next command may reach another one.
 ///
 /// `SCRIPT LOAD`, `SCRIPT FLUSH` and a graceful stop send to all peers. Everything else is fetched on a miss.
+/// `CLIENT LIST` and `CLIENT KILL` reach the peers' connections the same way.
 final class SharedCaches: Sendable {
     private static let messageBytesMax: Int = 3 << 20
     private static let issuersMax: Int = 4_096
@@ -15,14 +16,15 @@ final class SharedCaches: Sendable {
 
     let scripts: ScriptCache = ScriptCache()
     private let cursors: SharedScanCursors
+    private let clients: RedisClients?
     private let backend: any RedisBackend
     private let links: RelayLinks
     /// By `ScanCursors.series`.
     private let issuers: Mutex<[UInt64: String]> = Mutex([:])
     private let suspectUntil: Mutex<[String: ContinuousClock.Instant]> = Mutex([:])
 
-    init(_ backend: any RedisBackend, _ cursors: SharedScanCursors) {
-        (self.backend, self.cursors) = (backend, cursors)
+    init(_ backend: any RedisBackend, _ cursors: SharedScanCursors, _ clients: RedisClients?) {
+        (self.backend, self.cursors, self.clients) = (backend, cursors, clients)
         links = RelayLinks(from: backend.options.address, security: backend.options.outgoing) { backend.clusterID }
     }
 
@@ -41,11 +43,25 @@ final class SharedCaches: Sendable {
             return CacheResponse(scripts: Self.fitting(names.prefix(CacheMiss.scriptsMax).compactMap(scripts.source)))
         case .store(let sources): for source in sources { scripts.insert(source) }
         case .flushScripts: scripts.removeAll()
+        case .clients(let query):
+            return CacheResponse(clients: clients?.execute(query, bytesMax: Self.messageBytesMax) ?? [:])
         }
         return CacheResponse()
     }
 
     func broadcast(_ request: CacheRequest) async { await send(request, to: peers) { _, _ in false } }
+
+    /// Executes the query on all peers that respond, and adds their connections to this node's.
+    func clusterClients(_ query: ClientQuery, local: [Int64: String]) async -> [Int64: String] {
+        var (query, found) = (query, local)
+        query.ids?.subtract(local.keys)
+        guard query.ids?.isEmpty != true else { return found }
+        await send(.clients(query), to: peers) { _, response in
+            found.merge(response.clients) { own, _ in own }
+            return query.ids?.allSatisfy { found[$0] != nil } == true
+        }
+        return found
+    }
 
     /// Keeps the scripts in use through a rolling restart.
     func handOverScripts() async {
@@ -101,7 +117,8 @@ final class SharedCaches: Sendable {
 
     private func call(_ peer: String, _ request: CacheRequest) async -> CacheResponse? {
         let start = ContinuousClock.now
-        let isSuspect = suspectUntil.withLock { start < $0[peer] ?? start }
+        var isSuspect = suspectUntil.withLock { start < $0[peer] ?? start }
+        if case .clients(let query) = request, query.kills { isSuspect = false }
         let response = await links.exchangeCache(
             request, with: peer, timeout: isSuspect ? Self.suspicion.timeout : Self.timeout)
         if response != nil || .now - start > Self.timeout / 2 {

@@ -44,9 +44,90 @@ public nonisolated struct Flotilla_V1_ExchangeCacheRequest: Sendable {
 
   public var findCursor: UInt64 = 0
 
+  public var clients: Flotilla_V1_ClientQuery {
+    get {_clients ?? Flotilla_V1_ClientQuery()}
+    set {_clients = newValue}
+  }
+  /// Returns true if `clients` has been explicitly set.
+  public var hasClients: Bool {self._clients != nil}
+  /// Clears the value of `clients`. Subsequent reads from it will return its default value.
+  public mutating func clearClients() {self._clients = nil}
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
+
+  fileprivate var _clients: Flotilla_V1_ClientQuery? = nil
+}
+
+/// Selects the Redis connections for which all given conditions hold.
+public nonisolated struct Flotilla_V1_ClientQuery: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// Closes them instead of describing them.
+  public var kill: Bool = false
+
+  public var ids: [Int64] = []
+
+  public var exceptID: Int64 {
+    get {_exceptID ?? 0}
+    set {_exceptID = newValue}
+  }
+  /// Returns true if `exceptID` has been explicitly set.
+  public var hasExceptID: Bool {self._exceptID != nil}
+  /// Clears the value of `exceptID`. Subsequent reads from it will return its default value.
+  public mutating func clearExceptID() {self._exceptID = nil}
+
+  public var address: String {
+    get {_address ?? String()}
+    set {_address = newValue}
+  }
+  /// Returns true if `address` has been explicitly set.
+  public var hasAddress: Bool {self._address != nil}
+  /// Clears the value of `address`. Subsequent reads from it will return its default value.
+  public mutating func clearAddress() {self._address = nil}
+
+  public var localAddress: String {
+    get {_localAddress ?? String()}
+    set {_localAddress = newValue}
+  }
+  /// Returns true if `localAddress` has been explicitly set.
+  public var hasLocalAddress: Bool {self._localAddress != nil}
+  /// Clears the value of `localAddress`. Subsequent reads from it will return its default value.
+  public mutating func clearLocalAddress() {self._localAddress = nil}
+
+  public var user: String {
+    get {_user ?? String()}
+    set {_user = newValue}
+  }
+  /// Returns true if `user` has been explicitly set.
+  public var hasUser: Bool {self._user != nil}
+  /// Clears the value of `user`. Subsequent reads from it will return its default value.
+  public mutating func clearUser() {self._user = nil}
+
+  public var subscriber: Bool {
+    get {_subscriber ?? false}
+    set {_subscriber = newValue}
+  }
+  /// Returns true if `subscriber` has been explicitly set.
+  public var hasSubscriber: Bool {self._subscriber != nil}
+  /// Clears the value of `subscriber`. Subsequent reads from it will return its default value.
+  public mutating func clearSubscriber() {self._subscriber = nil}
+
+  /// Ignores `ids`.
+  public var allIds: Bool = false
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+
+  fileprivate var _exceptID: Int64? = nil
+  fileprivate var _address: String? = nil
+  fileprivate var _localAddress: String? = nil
+  fileprivate var _user: String? = nil
+  fileprivate var _subscriber: Bool? = nil
 }
 
 public nonisolated struct Flotilla_V1_ExchangeCacheResponse: Sendable {
@@ -66,6 +147,9 @@ public nonisolated struct Flotilla_V1_ExchangeCacheResponse: Sendable {
   public var hasCursorKey: Bool {self._cursorKey != nil}
   /// Clears the value of `cursorKey`. Subsequent reads from it will return its default value.
   public mutating func clearCursorKey() {self._cursorKey = nil}
+
+  /// The selected connections by ID, each with its line of CLIENT LIST unless it was closed.
+  public var clients: Dictionary<Int64,String> = [:]
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -349,7 +433,7 @@ fileprivate nonisolated let _protobuf_package = "flotilla.v1"
 
 nonisolated extension Flotilla_V1_ExchangeCacheRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ExchangeCacheRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}flush_scripts\0\u{3}store_scripts\0\u{3}find_scripts\0\u{3}find_cursor\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}flush_scripts\0\u{3}store_scripts\0\u{3}find_scripts\0\u{3}find_cursor\0\u{1}clients\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -362,12 +446,17 @@ nonisolated extension Flotilla_V1_ExchangeCacheRequest: SwiftProtobuf.Message, S
       case 3: try { try decoder.decodeRepeatedBytesField(value: &self.storeScripts) }()
       case 4: try { try decoder.decodeRepeatedStringField(value: &self.findScripts) }()
       case 5: try { try decoder.decodeSingularUInt64Field(value: &self.findCursor) }()
+      case 6: try { try decoder.decodeSingularMessageField(value: &self._clients) }()
       default: break
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
     if !self.clusterID.isEmpty {
       try visitor.visitSingularBytesField(value: self.clusterID, fieldNumber: 1)
     }
@@ -383,6 +472,9 @@ nonisolated extension Flotilla_V1_ExchangeCacheRequest: SwiftProtobuf.Message, S
     if self.findCursor != 0 {
       try visitor.visitSingularUInt64Field(value: self.findCursor, fieldNumber: 5)
     }
+    try { if let v = self._clients {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 6)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -392,6 +484,76 @@ nonisolated extension Flotilla_V1_ExchangeCacheRequest: SwiftProtobuf.Message, S
     if lhs.storeScripts != rhs.storeScripts {return false}
     if lhs.findScripts != rhs.findScripts {return false}
     if lhs.findCursor != rhs.findCursor {return false}
+    if lhs._clients != rhs._clients {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Flotilla_V1_ClientQuery: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".ClientQuery"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}kill\0\u{1}ids\0\u{3}except_id\0\u{1}address\0\u{3}local_address\0\u{1}user\0\u{1}subscriber\0\u{3}all_ids\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBoolField(value: &self.kill) }()
+      case 2: try { try decoder.decodeRepeatedInt64Field(value: &self.ids) }()
+      case 3: try { try decoder.decodeSingularInt64Field(value: &self._exceptID) }()
+      case 4: try { try decoder.decodeSingularStringField(value: &self._address) }()
+      case 5: try { try decoder.decodeSingularStringField(value: &self._localAddress) }()
+      case 6: try { try decoder.decodeSingularStringField(value: &self._user) }()
+      case 7: try { try decoder.decodeSingularBoolField(value: &self._subscriber) }()
+      case 8: try { try decoder.decodeSingularBoolField(value: &self.allIds) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if self.kill != false {
+      try visitor.visitSingularBoolField(value: self.kill, fieldNumber: 1)
+    }
+    if !self.ids.isEmpty {
+      try visitor.visitPackedInt64Field(value: self.ids, fieldNumber: 2)
+    }
+    try { if let v = self._exceptID {
+      try visitor.visitSingularInt64Field(value: v, fieldNumber: 3)
+    } }()
+    try { if let v = self._address {
+      try visitor.visitSingularStringField(value: v, fieldNumber: 4)
+    } }()
+    try { if let v = self._localAddress {
+      try visitor.visitSingularStringField(value: v, fieldNumber: 5)
+    } }()
+    try { if let v = self._user {
+      try visitor.visitSingularStringField(value: v, fieldNumber: 6)
+    } }()
+    try { if let v = self._subscriber {
+      try visitor.visitSingularBoolField(value: v, fieldNumber: 7)
+    } }()
+    if self.allIds != false {
+      try visitor.visitSingularBoolField(value: self.allIds, fieldNumber: 8)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Flotilla_V1_ClientQuery, rhs: Flotilla_V1_ClientQuery) -> Bool {
+    if lhs.kill != rhs.kill {return false}
+    if lhs.ids != rhs.ids {return false}
+    if lhs._exceptID != rhs._exceptID {return false}
+    if lhs._address != rhs._address {return false}
+    if lhs._localAddress != rhs._localAddress {return false}
+    if lhs._user != rhs._user {return false}
+    if lhs._subscriber != rhs._subscriber {return false}
+    if lhs.allIds != rhs.allIds {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -399,7 +561,7 @@ nonisolated extension Flotilla_V1_ExchangeCacheRequest: SwiftProtobuf.Message, S
 
 nonisolated extension Flotilla_V1_ExchangeCacheResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ExchangeCacheResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}scripts\0\u{3}cursor_key\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}scripts\0\u{3}cursor_key\0\u{1}clients\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -409,6 +571,7 @@ nonisolated extension Flotilla_V1_ExchangeCacheResponse: SwiftProtobuf.Message, 
       switch fieldNumber {
       case 1: try { try decoder.decodeRepeatedBytesField(value: &self.scripts) }()
       case 2: try { try decoder.decodeSingularBytesField(value: &self._cursorKey) }()
+      case 3: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufInt64,SwiftProtobuf.ProtobufString>.self, value: &self.clients) }()
       default: break
       }
     }
@@ -425,12 +588,16 @@ nonisolated extension Flotilla_V1_ExchangeCacheResponse: SwiftProtobuf.Message, 
     try { if let v = self._cursorKey {
       try visitor.visitSingularBytesField(value: v, fieldNumber: 2)
     } }()
+    if !self.clients.isEmpty {
+      try visitor.visitMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufInt64,SwiftProtobuf.ProtobufString>.self, value: self.clients, fieldNumber: 3)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Flotilla_V1_ExchangeCacheResponse, rhs: Flotilla_V1_ExchangeCacheResponse) -> Bool {
     if lhs.scripts != rhs.scripts {return false}
     if lhs._cursorKey != rhs._cursorKey {return false}
+    if lhs.clients != rhs.clients {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

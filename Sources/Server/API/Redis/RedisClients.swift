@@ -37,7 +37,9 @@ final class RedisClients: Sendable {
     }
 
     private struct State {
-        var last: Int64 = 0
+        /// A random start keeps the IDs of all processes apart, across restarts too, without any coordination. They stay
+        /// below 2⁵³, which JavaScript and Lua can represent.
+        var last: Int64 = .random(in: 0..<1 << 52)
         var clients: [Int64: Client] = [:]
     }
 
@@ -83,33 +85,30 @@ final class RedisClients: Sendable {
 
     func end(_ id: Int64) { state.withLock { $0.clients[id] = nil } }
 
-    func text(_ choice: ClientChoice, for own: Int64) -> String {
+    /// Returns the selected connections by ID, each with its line of `CLIENT LIST` unless the query closes it.
+    ///
+    /// - Parameters:
+    ///   - asker: stays open, because it must get its reply first.
+    ///   - bytesMax: cuts the list. Unnamed connections are left out first.
+    func execute(_ query: ClientQuery, asker: Int64? = nil, bytesMax: Int = .max) -> [Int64: String] {
+        let selected = state.withLock { $0.clients }.filter { id, client in
+            query.ids?.contains(id) != false && id != query.exceptID && query.isSubscriber != !client.isSubscriber
+                && (query.user == nil || query.user == client.user)
+                && (query.address == nil || query.address == client.address)
+                && (query.localAddress == nil || query.localAddress == client.localAddress)
+        }
+        if query.kills {
+            for (id, client) in selected where id != asker { client.close() }
+            return selected.mapValues { _ in "" }
+        }
+        var (lines, bytesLeft) = ([Int64: String](), bytesMax)
         let now = HostClock.monotonic()
-        var clients = state.withLock { $0.clients }
-        switch choice {
-        case .all: break
-        case .kind(let isSubscriber): clients = clients.filter { $0.value.isSubscriber == isSubscriber }
-        case .own: clients = clients[own].map { [own: $0] } ?? [:]
-        case .some(let ids):
-            let meant = Set(ids)
-            clients = clients.filter { meant.contains($0.key) }
+        for isNamed in [true, false] {
+            for (id, client) in selected where client.name.isEmpty != isNamed && bytesLeft > 0 {
+                let line = client.info(id: id, now: now)
+                (lines[id], bytesLeft) = (line, bytesLeft - line.utf8.count - 16)
+            }
         }
-        return clients.sorted { $0.key < $1.key }.map { $1.info(id: $0, now: now) }.joined()
-    }
-
-    /// - Returns: what the one who asks hears, and whether its own connection is to end behind that.
-    func kill(_ filter: ClientFilter, by own: Int64) -> (answer: RESPValue, endsAsker: Bool) {
-        let meant = state.withLock { $0.clients }.filter { id, client in
-            !filter.isEmpty && (filter.id == nil || filter.id == id)
-                && (filter.user == nil || filter.user == client.user)
-                && (filter.address == nil || filter.address == client.address)
-                && (filter.localAddress == nil || filter.localAddress == client.localAddress)
-                && filter.isSubscriber != !client.isSubscriber
-                && !(filter.skipsItself && id == own)
-        }
-        for (id, client) in meant where id != own { client.close() }
-        let answer: RESPValue =
-            !filter.isOldStyle ? .integer(meant.count) : meant.isEmpty ? .error("ERR No such client") : .ok
-        return (answer, meant[own] != nil)
+        return lines
     }
 }

@@ -27,9 +27,15 @@ extension RedisConnection: ConnectionDelegate {
             return redirector.cachedReply(to: error, slot: slot)
                 ?? later { await redirector.reply(to: error, slot: slot) }
         case .kill(let filter):
-            let (reply, closesItself) = service.meters.clients.kill(filter, by: id)
-            if closesItself { scheduler.isEnding = true }
-            return reply
+            var query = ClientQuery(filter, by: id)
+            let local = service.meters.clients.execute(query, asker: id)
+            if local[id] != nil { scheduler.isEnding = true }
+            // A peer may be this node under another address.
+            query.exceptID = id
+            return later { [query, service] in
+                let count = await service.caches.clusterClients(query, local: local).count
+                return !filter.isOldStyle ? .integer(count) : count == 0 ? .error("ERR No such client") : .ok
+            }
         case .logIn(let credentials):
             let shared = credentials?.user == RedisLogin.defaultUser ? service.passwordHash : nil
             service.access.logIn(credentials, sharedPassword: shared, over: identity ?? .plaintext, from: address) {

@@ -36,7 +36,7 @@ final class ServerCommandHandler: Sendable {
             let now = HostClock.wall()
             return .array([.string("\(now / 1_000)"), .string("\(now % 1_000 * 1_000)")])
         case .replicas: return .integer(service.quorum - 1)
-        case .clients(.own): return .lines(service.meters.clients.text(.own, for: client))
+        case .clients(.own): return .lines(service.meters.clients.execute(ClientQuery(.own, by: client))[client] ?? "")
         case .slowLog(let question): return service.meters.answer(question)
         case .sentinel(let query):
             guard let discovery = service.discovery, service.isProxy else {
@@ -123,7 +123,10 @@ final class ServerCommandHandler: Sendable {
             return .ok
         case .keysInSlot where service.isStandalone, .cluster where service.isStandalone:
             return .error("ERR This instance has cluster support disabled")
-        case .clients(let choice): return .lines(service.meters.clients.text(choice, for: client))
+        case .clients(let choice):
+            let query = ClientQuery(choice, by: client)
+            let lines = await service.caches.clusterClients(query, local: service.meters.clients.execute(query))
+            return .lines(lines.sorted { $0.key < $1.key }.map(\.value).joined())
         case .cluster(let question): return try await info.cluster(question)
         case .role: return await info.replication(listsFollowers: true).role
         case .info(let sections): return .lines(try await info.collect(sections, for: caller.principal).text(sections))
