@@ -69,6 +69,8 @@ package enum ClusterFeature: CaseIterable, Sendable {
     case forkRecords
     /// A shard whose clients have used up its sessions still accepts those of the nodes.
     case reservedSessions
+    /// Unions and intersections of sorted sets combine scores in Redis's order, and treat 0 × ∞ as it does.
+    case scoreAggregation
 
     /// The cluster version that introduced the feature.
     package var version: ClusterVersion {
@@ -81,7 +83,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .collectionMaintenance, .scriptBatches, .wakeBatches, .keyspaceNotifications: .v4
         case .shardClockRestarts, .placementBySize, .hostSettings, .compressedArchives, .backupChecks: .v5
         case .renewals, .putVersions, .fairWatches: .v5
-        case .forkRecords, .reservedSessions: .v6
+        case .forkRecords, .reservedSessions, .scoreAggregation: .v6
         }
     }
 
@@ -125,6 +127,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .fairWatches: "releasing a watched key"
         case .forkRecords: "recording fork points"
         case .reservedSessions: "reserving sessions for hosts"
+        case .scoreAggregation: "combining scores as Redis does"
         }
     }
 }

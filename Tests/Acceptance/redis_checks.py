@@ -538,6 +538,7 @@ SPEECHES = [
     b"MULTI\r\n" + gets(*"kkkk") + b"EXEC\r\n",
     b"CLIENT REPLY SKIP\r\n" + gets(*"kkkkk"),
     b"SET k 1\r\nINCR k\r\nGET k\r\n",
+    b"CLIENT REPLY OFF\r\nSUBSCRIBE a\r\nPING\r\nPSUBSCRIBE b\r\nUNSUBSCRIBE\r\nPUNSUBSCRIBE\r\nCLIENT REPLY ON\r\n",
     b"CLIENT REPLY SKIP\r\nNOSUCH\r\nPING a\r\n",
     b"CLIENT REPLY SKIP\r\nCLIENT REPLY SKIP\r\nPING a\r\nPING b\r\n",
     b"CLIENT REPLY OFF\r\nPING a\r\nCLIENT REPLY SKIP\r\nPING b\r\nPING c\r\nCLIENT REPLY ON\r\nPING d\r\n",

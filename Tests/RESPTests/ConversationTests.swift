@@ -257,6 +257,7 @@ import Testing
         _ = isMuted("CLIENT REPLY OFF")
         #expect(isMuted("PING"))
         #expect(isMuted("PING"))
+        #expect(["SUBSCRIBE a", "PING", "UNSUBSCRIBE", "SUBSCRIBE"].map(isMuted) == [false, true, false, true])
         // It isn't for one command then.
         _ = isMuted("CLIENT REPLY SKIP")
         #expect(isMuted("PING"))
@@ -268,7 +269,9 @@ import Testing
     @Test func noReplyCanBeCached() {
         var said = conversation()
         func fails(_ line: String) -> Bool { if case .error? = say(&said, line) { true } else { false } }
-        for options in ["ON OPTIN", "on noloop optin", "OFF"] { #expect(say(&said, "CLIENT TRACKING \(options)") == .ok) }
+        for options in ["ON OPTIN", "on noloop optin", "OFF"] {
+            #expect(say(&said, "CLIENT TRACKING \(options)") == .ok)
+        }
         for options in ["ON", "ON OPTOUT", "ON BCAST", "ON OPTIN BCAST", "ON REDIRECT 1", "OPTIN"] {
             #expect(fails("CLIENT TRACKING \(options)"))
         }

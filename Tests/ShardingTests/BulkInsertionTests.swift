@@ -16,7 +16,7 @@ import Testing
         rows.store(execution.keys, execution.rows)
     }
 
-    private func strings(_ line: String) throws -> [String] {
+    private func strings(_ line: String, rules: ClusterVersion = .v4) throws -> [String] {
         func flatten(_ reply: Reply) -> [String] {
             switch reply {
             case .bytes(let bytes): [String(decoding: bytes, as: UTF8.self)]
@@ -25,7 +25,19 @@ import Testing
             default: []
             }
         }
-        return try execute([typed(line)]).outcome.answers.flatMap { flatten($0.reply) }
+        return try execute([typed(line)], rules: rules).outcome.answers.flatMap { flatten($0.reply) }
+    }
+
+    /// Released logs need the old results. The new ones are those of Redis 7.0 and Valkey 9.1.
+    @Test(arguments: [
+        ("zinter 2 two inf WEIGHTS 1 0", "2.0", "0.0"), ("zinter 2 inf two WEIGHTS 0 1", "2.0", "2.0"),
+        ("zinter 2 inf inf WEIGHTS 1 0", "inf", "0.0"), ("zinter 2 two inf WEIGHTS 1 0 AGGREGATE MIN", "0.0", "2.0"),
+        ("zinter 2 two inf WEIGHTS -1 0 AGGREGATE MAX", "0.0", "-2.0"), ("zunion 2 two inf WEIGHTS 1 0", "2.0", "2.0"),
+        ("zunion 3 large inf two WEIGHTS 1 -1 1", "2.0", "0.0"),
+        ("zinter 3 inf large two WEIGHTS -1 1 1", "2.0", "0.0"),
+    ]) func infiniteScoresCombineByTheRulesOfTheirVersion(line: String, old: String, new: String) throws {
+        for stored in ["zadd two 2 m", "zadd inf inf m", "zadd large inf m inf n"] { try store(stored) }
+        #expect(try [.v5, .v6].map { try strings(line + " WITHSCORES", rules: $0)[1] } == [old, new])
     }
 
     /// - Parameter single: reads the same sources, then inserts the members one by one.

@@ -27,6 +27,7 @@ public final class RequestBudget {
     private let chargesMerges: Bool
     let maintainsCollections: Bool
     let allowsRenewals: Bool
+    let aggregatesLikeRedis: Bool
     @exclusivity(unchecked) private var isMaintaining: Bool = false
     private let interruption: Interruption?
     @exclusivity(unchecked) private var interruptedAt: Int = 0
@@ -45,6 +46,7 @@ public final class RequestBudget {
         chargesMerges = rules.supports(.requestBudgets)
         maintainsCollections = rules.supports(.collectionMaintenance)
         allowsRenewals = rules.supports(.renewals)
+        aggregatesLikeRedis = rules.supports(.scoreAggregation)
         (self.isLogged, allowsBulk) = (isLogged, rules.supports(.bulkCommands))
         workMax = !isLogged ? Self.readWorkMax : allowsBulk ? Self.loggedWorkMax : Self.loggedWorkMaxBeforeBulk
         self.interruption = interruption

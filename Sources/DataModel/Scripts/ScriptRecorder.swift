@@ -1,5 +1,5 @@
 internal import Bytes
-internal import Keyspace
+package import Keyspace
 
 /// Executes one transaction on speculative rows, and records the commands of each script as `ScriptEffects`.
 ///
@@ -11,6 +11,7 @@ public final class ScriptRecorder {
 
     private let source: BufferedRows
     public let checkInterruption: RequestBudget.Interruption
+    private let rules: ClusterVersion
     private var rows: RowView
     // The state of the running script.
     private var mayHaveWritten: Bool = false
@@ -21,9 +22,15 @@ public final class ScriptRecorder {
     public var now: UInt64 { source.now }
 
     /// - Parameter source: receives the transaction's writes, for the next transaction to see.
-    public init(_ source: BufferedRows, interruption: @escaping RequestBudget.Interruption = {}) {
-        (self.source, checkInterruption) = (source, interruption)
-        rows = RowView(source, version: 0, isBuffered: true, RequestBudget(isLogged: true, interruption: interruption))
+    public convenience init(_ source: BufferedRows, interruption: @escaping RequestBudget.Interruption = {}) {
+        self.init(source, rules: .newest, interruption: interruption)
+    }
+
+    /// - Parameter rules: the group's cluster version. Under other rules, apply could get other results, and refuse the run.
+    package init(_ source: BufferedRows, rules: ClusterVersion, interruption: @escaping RequestBudget.Interruption) {
+        (self.source, self.rules, checkInterruption) = (source, rules, interruption)
+        let budget = RequestBudget(isLogged: true, rules: rules, interruption: interruption)
+        rows = RowView(source, version: 0, isBuffered: true, budget)
     }
 
     /// Call it once. Throws a `CommandRefusal` if several commands exceed their budget together.
@@ -76,7 +83,7 @@ public final class ScriptRecorder {
 
     /// Discards a failed script's writes. Copying the view before every script instead would take quadratic time.
     private func rewind(to commands: ArraySlice<any KeyCommand>) throws {
-        rows = ScriptRecorder(source, interruption: checkInterruption).rows
+        rows = ScriptRecorder(source, rules: rules, interruption: checkInterruption).rows
         var results: [CommandResult] = []
         _ = try Transaction(Array(commands)).run(on: &rows, into: &results, limitsResults: true)
     }

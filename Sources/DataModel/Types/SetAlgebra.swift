@@ -125,19 +125,25 @@ struct SetAlgebra {
                 throw ReplyError.syntax
             }
         }
+        // The order decides how sums are rounded, and which infinities cancel.
+        if operation != .diff, aggregatesLikeRedis { inputs.sort { $0.table.count < $1.table.count } }
         return withScores
     }
 
-    private func weighted(_ payload: [UInt8], by weight: Double) -> Double {
+    private var aggregatesLikeRedis: Bool { inputs[0].table.elements.budget.aggregatesLikeRedis }
+
+    /// - Parameter keepsNaN: for the later inputs of an intersection. Their 0 × ∞ makes a sum 0, and is no minimum or
+    ///   maximum.
+    private func weighted(_ payload: [UInt8], by weight: Double, keepsNaN: Bool = false) -> Double {
         let score: Double = (payload.isEmpty ? 1 : Double(sortable: payload)) * weight
-        return score.isNaN ? 0 : score
+        return score.isNaN && !keepsNaN ? 0 : score
     }
 
     private func combine(_ left: Double, _ right: Double) -> Double {
         switch aggregate {
         case .sum: (left + right).isNaN ? 0 : left + right
-        case .min: min(left, right)
-        case .max: max(left, right)
+        case .min: right.isNaN ? left : min(left, right)
+        case .max: right.isNaN ? left : max(left, right)
         }
     }
 
@@ -146,12 +152,13 @@ struct SetAlgebra {
         var others: [(table: MemberTable, weight: Double)] = inputs
         let smallest: Int = others.indices.min { (inputs[$0].table.count, $0) < (inputs[$1].table.count, $1) } ?? 0
         let first: (table: MemberTable, weight: Double) = others.remove(at: operation == .inter ? smallest : 0)
+        let keepsNaN = aggregatesLikeRedis
         try first.table.visit { entry, _ in
             var score: Double = weighted(entry.payload, by: first.weight)
             for other in others {
                 let payload: [UInt8]? = try other.table.payload(of: entry.member)
                 guard (payload != nil) == (operation == .inter) else { return true }
-                if let payload { score = combine(score, weighted(payload, by: other.weight)) }
+                if let payload { score = combine(score, weighted(payload, by: other.weight, keepsNaN: keepsNaN)) }
             }
             return try body(ScoredMember(member: entry.member, score: score))
         }

@@ -198,6 +198,8 @@ public struct Conversation: Sendable {
         if decidesReplies { return (turn, false) }
         // Holds for one command.
         if before == .skip { replies = .on }
+        // As in Redis, the confirmations of subscriptions are pushes, which are never muted.
+        if case .say(.push) = turn { return (turn, false) }
         return (turn, before != .on)
     }
 

@@ -39,7 +39,7 @@ final class ScriptRunner {
         let (rows, rights) = try (rows(of: transaction), pipeline.scriptRights(of: job.request))
         let isExecuted = try transaction === job.transaction && isExecuted(job)
         if isExecuted { job.request.truncate(to: 1) }
-        let recorder = ScriptRecorder(rows) { [interpreter, caller = job.request.caller] in
+        let recorder = ScriptRecorder(rows, rules: group.activeVersion) { [interpreter, caller = job.request.caller] in
             if caller.isGone { throw KvError.dropped }
             try interpreter.checkLimits()
         }
