@@ -11,6 +11,7 @@ package final class Caller: Sendable {
     private let clock: @Sendable () -> UInt64
     private let isCancelled: Atomic<Bool> = Atomic(false)
     private let hasStoppedWaiting: Atomic<Bool> = Atomic(false)
+    private let isWatched: Atomic<Bool> = Atomic(false)
     private let parent: Caller?
 
     private let identity: Mutex<Principal>
@@ -54,6 +55,12 @@ package final class Caller: Sendable {
     var hasGivenUp: Bool {
         get { hasStoppedWaiting.load(ordering: .relaxed) }
         set { hasStoppedWaiting.store(newValue, ordering: .relaxed) }
+    }
+
+    /// Its Redis connection is open and is being read, so a close would be noticed.
+    var isKnownToWait: Bool {
+        get { isWatched.load(ordering: .relaxed) }
+        set { isWatched.store(newValue, ordering: .relaxed) }
     }
 
     package var hasExpired: Bool { deadline.map { $0 <= clock() } ?? false }

@@ -26,6 +26,7 @@ package final class RequestPipeline: Sendable {
 
     let host: any PipelineHost
     let pauses: PauseDetector
+    let isSettling: @Sendable () -> Bool
     /// `nil` on a controller node or a gateway, which only forward.
     let group: (any GroupReplica)?
     let gateway: (any GatewayPeer)?
@@ -62,6 +63,7 @@ package final class RequestPipeline: Sendable {
         (self.work, self.gateway, self.watchLimits) = (work, gateway, watchLimits)
         (self.host, self.group, self.routes, self.forwardsByDefault) = (host, group, routes, forwardsByDefault)
         pauses = host.pauses
+        isSettling = { host.pauses.isSettling(now: host.nanoseconds) }
         cursors = SharedScanCursors(startNanoseconds: host.nanoseconds)
         let peer: (any ClusterPeer)? = group ?? gateway
         waits = peer.map { WaitCoordinator(host, $0, group, routes) }

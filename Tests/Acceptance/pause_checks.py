@@ -33,9 +33,12 @@ def writable(line):
 def paused_host_drops_the_writes_of_closed_clients(engine):
     with one_host(engine).up() as cluster:
         port = cluster.host.resp_port
-        closing, half, waiting = Line(port), Line(port), Line(port)
-        for line in (closing, half, waiting):
+        closing, half, waiting, forwarded = (Line(port) for _ in range(4))
+        for line in (closing, half, waiting, forwarded):
             writable(line)
+        cluster.host.replica(100).signal(signal.SIGSTOP)
+        forwarded.send("INCR", "m")
+        time.sleep(0.1)
         with frozen([cluster.host]):
             give_up(closing, "SET", "late:socket", 1)
             for number in range(500):
@@ -44,7 +47,7 @@ def paused_host_drops_the_writes_of_closed_clients(engine):
             half.socket.shutdown(socket.SHUT_WR)
             waiting.send("INCR", "n")
             time.sleep(PAUSE_SECONDS)
-        expect(waiting.answer(), b":1")
+        expect((waiting.answer(), forwarded.answer()), (b":1", b":1"))
         writable(waiting)
         expect(waiting.ask("KEYS", "late:*"), ("*",))
         require(half.answer().startswith(b"-TRYAGAIN the server was paused"), "the half-closed client has no error")

@@ -80,7 +80,7 @@ import Testing
     @Test func aConnectionThatIsNotReadIsEnded() throws {
         node.advance(milliseconds: 3_000)
         client.send("SET a late")
-        client.scheduler.noteUnreadInput()
+        client.scheduler.noteReading(false)
         try tick()
         #expect(codes(client.replies) == ["TRYAGAIN"] && node.logged.isEmpty)
     }
@@ -119,13 +119,18 @@ import Testing
         #expect(direct.replies == ["unavailable"] && node.logged.isEmpty)
     }
 
-    @Test func retriesEndWithThePause() throws {
+    @Test(arguments: ["waits", "closes", "is not read"]) func retriesResumeOnlyForAClientThat(state: String) throws {
         node.isLeader = false
         client.send("SET a late")
         other.send("GET a")
+        client.scheduler.noteReading(state != "is not read")
         node.advance(milliseconds: 3_000)
-        try tick()
         #expect(node.forwarded.map { $0.request.isAbandoned?() } == [true, false])
+        #expect(node.forwarded[0].request.isUndecided?() == true)
+        if state == "closes" { client.close(after: 0) }
+        try tick()
+        #expect(node.forwarded.map { $0.request.isAbandoned?() } == [state != "waits", false])
+        #expect(node.forwarded[0].request.isUndecided?() == false)
     }
 
     /// The owner is paused, and this node is not.
@@ -167,6 +172,10 @@ import Testing
         }
         client.close(after: 1_000)
         try tick(11)
+        // Without a pause, the client that waits keeps its retries.
+        #expect(node.forwarded.map { $0.request.isAbandoned?() } == [false])
+        node.advance(milliseconds: 3_000)
+        try tick()
         #expect(node.forwarded.map { $0.request.isAbandoned?() } == [true])
         node.forwarded.removeFirst().done(.failed(.dropped))
         node.isLeader = true

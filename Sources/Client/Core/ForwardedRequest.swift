@@ -18,6 +18,8 @@ package struct ForwardedRequest: Sendable {
     package var needsOutcome: Bool = false
     /// Checked before each attempt.
     package var isAbandoned: (@Sendable () -> Bool)?
+    /// See `KvCall.isUndecided`.
+    package var isUndecided: (@Sendable () -> Bool)?
 
     package init(_ body: KvRequest.Body, to subject: KvCall.Subject, isRead: Bool) {
         (self.body, self.subject, self.isRead) = (body, subject, isRead)
@@ -34,7 +36,7 @@ package struct ForwardedRequest: Sendable {
         let end = now + min(timeout ?? timeoutMax, timeoutMax) - age
         var call = KvCall(subject, isWrite: needsSession, changes: !isRead, end: end)
         (call.onBehalfOf, call.isAbandoned, call.relaysSessionErrors) = (onBehalfOf, isAbandoned, !needsSession)
-        call.sessionOrigin = origin
+        (call.sessionOrigin, call.isUndecided) = (origin, isUndecided)
         if needsOutcome { call.resolutionDeadline = now + Self.resolutionTimeout }
         if timeout == nil, case .batch = body { call.attemptExtension = Self.executionTimeout }
         if case .operation(.scan(let scan)) = body { call.hasShardList = scan.shards != nil }

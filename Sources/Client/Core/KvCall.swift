@@ -57,6 +57,8 @@ package struct KvCall: Sendable {
     package private(set) var version: UInt64 = 0
     /// For a forwarded request: returns true once its original caller is gone, or may have given up.
     package var isAbandoned: (@Sendable () -> Bool)?
+    /// While it returns true, `isAbandoned` may change its answer, so the call waits instead of ending.
+    package var isUndecided: (@Sendable () -> Bool)?
     /// The session belongs to the original caller, so errors about it are results.
     package var relaysSessionErrors: Bool = false
     /// The original caller of a forwarded request.
@@ -108,6 +110,7 @@ package struct KvCall: Sendable {
     /// An attempt that can't last so long would only leave its outcome unknown.
     private static let attemptMinUsual: Duration = .milliseconds(250)
     private static let withoutGroup: Duration = .milliseconds(50)
+    private static let undecidedPause: Duration = .milliseconds(50)
     private static let noMap = "the controller has no shard map yet"
 
     /// - Parameters:
@@ -207,8 +210,9 @@ package struct KvCall: Sendable {
     private mutating func proceed(_ state: inout ClientState, _ now: Duration) -> Step {
         guard now < end else { return giveUp(&state) }
         if !mustResolve, isAbandoned?() == true {
-            reason = "retries have ended, because this host was paused or a client of the same batch has given up"
-            return giveUp(&state)
+            reason = "retries have ended, because this host was paused or the client has given up"
+            let isFinal = isUndecided?() != true && isAbandoned?() == true
+            return isFinal ? giveUp(&state) : pause(Self.undecidedPause, &state, now)
         }
         guard let shard = shard(state.routes) else {
             return wantMap(beyond: nil, until: end, pause: nil, &state, now) ?? pause(Self.withoutGroup, &state, now)

@@ -26,7 +26,7 @@ extension CommandScheduler {
 
     /// - Parameter wake: schedules a call of `receive` on the event loop.
     package func open(_ budget: any ReplyBudget, wake: @escaping @Sendable () -> Void) {
-        mailbox = Mailbox(caller, budget, wake: wake)
+        (mailbox, caller.isKnownToWait) = (Mailbox(caller, budget, wake: wake), true)
         pipeline.work.begin(.client)
     }
 
@@ -153,7 +153,7 @@ extension CommandScheduler {
 
     private func enter(_ next: Presence) {
         guard next > presence else { return }
-        presence = next
+        (presence, caller.isKnownToWait) = (next, false)
         // As in Redis, the commands behind an abandoned blocking command never run.
         if next >= .gone, blocked != nil { end(with: nil) }
         advanceBlocked(.cancel)

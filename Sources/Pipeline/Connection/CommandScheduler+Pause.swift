@@ -49,8 +49,11 @@ extension CommandScheduler {
         for number in writes { replies.finish(number, Self.pausedReply) }
     }
 
-    /// The node has stopped reading, so it would not see in time that the client has closed.
-    package func noteUnreadInput() { if pause.isHolding { refuseUnstarted(with: Self.pausedReply) } }
+    /// A node that has stopped reading would not see in time that the client has closed.
+    package func noteReading(_ isReading: Bool) {
+        caller.isKnownToWait = isReading && presence == .open
+        if !isReading, pause.isHolding { refuseUnstarted(with: Self.pausedReply) }
+    }
 
     /// Ends the connection. Input that is not decoded yet gets one reply.
     func refuseUnstarted(with error: RESPValue) {

@@ -26,12 +26,16 @@ extension RequestPipeline {
     /// Whether the write could undo newer ones, because its client may have given up on it during a pause.
     func precedesPause(_ request: Request) -> Bool { pauses.mayPrecedePause(request.start, now: host.nanoseconds) }
 
+    /// Whether a write must not be forwarded now. A client that still waits after the settling gets its retries.
+    func isHeldByPause(_ request: Request) -> Bool {
+        !request.isRead && precedesPause(request) && (!request.caller.isKnownToWait || isSettling())
+    }
+
     /// A write that is forwarded is also late if the pause was another node's, and its client has given up.
     func isLate(_ request: Request) -> Bool {
-        guard !request.isRead else { return false }
-        let now = host.nanoseconds
-        return pauses.mayPrecedePause(request.start, now: now)
-            || request.caller.hasGivenUp && now > request.start + PauseDetector.nanosecondsMin
+        isHeldByPause(request)
+            || !request.isRead && request.caller.hasGivenUp
+                && host.nanoseconds > request.start + PauseDetector.nanosecondsMin
     }
 
     private func checkLimits(_ request: Request) -> KvError? {

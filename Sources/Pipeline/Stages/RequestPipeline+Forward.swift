@@ -67,6 +67,7 @@ extension RequestPipeline {
         forwarded.needsOutcome = caller === requeuer.caller || request.isClientPop
         if !request.isRead { forwarded.age = .nanoseconds(request.heldNanoseconds) }
         forwarded.isAbandoned = { caller.isGone || self.isLate(request) }
+        forwarded.isUndecided = isSettling
         return forwarded
     }
 

@@ -67,9 +67,10 @@ extension RequestPipeline {
         batch.encode(to: &writer)
         // Retries repeat these bytes, because the session may already hold their results.
         var request = forwarded(.batch(writer.bytes, nil), to: .key(first.key), for: members[0])
-        // One late write ends the retries of all. A pause makes the first one late if it makes any.
+        // Ending the retries can leave the others' outcomes unknown, so one client does that only after a pause.
         request.isAbandoned = { [self] in
-            members.allSatisfy { $0.caller.isGone } || isLate(members[0]) || hasLateWrite(members)
+            members.allSatisfy { $0.caller.isGone || isLate($0) }
+                || precedesPause(members[0]) && members.contains(where: isHeldByPause)
         }
         host.forward(request) { [self] response in
             distribute(response.result.outcome, to: members)
@@ -91,15 +92,14 @@ extension RequestPipeline {
             members.dropFirst(outcome.answers.count).forEach(forward)
         case .failure(let error) where members.count > 1 && Self.mayBeOfOneCommand(error, isRead: members[0].isRead):
             members.forEach(forward)
-        case .failure(let error) where members.count > 1 && error.code == .unavailable && hasLateWrite(members):
+        case .failure(let error)
+        where members.count > 1 && error.code == .unavailable && members.contains(where: isLate):
             for request in members {
                 if isLate(request) { reply(to: request, .failed(error)) } else { forward(request) }
             }
         case .failure(let error): for request in members { reply(to: request, .failed(error)) }
         }
     }
-
-    private func hasLateWrite(_ members: [Request]) -> Bool { members.contains { $0.caller.hasGivenUp && isLate($0) } }
 
     /// After these errors, no command of the batch has been executed or will be.
     private static func mayBeOfOneCommand(_ error: KvError, isRead: Bool) -> Bool {

@@ -93,7 +93,7 @@ final class FlowControl {
         charge()
         scheduleNextTurn()
         let reads = scheduler.isEnding || acceptsCommands && !scheduler.isBackedUp || readsAhead()
-        if !reads { scheduler.noteUnreadInput() }
+        scheduler.noteReading(reads)
         if exchange(&isReading, with: reads) != reads { try? channel.syncOptions?.setOption(.autoRead, value: reads) }
         watchForStall()
     }
