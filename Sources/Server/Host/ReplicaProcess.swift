@@ -128,7 +128,7 @@ final class ReplicaProcess {
         (running, stoppingSince) = (nil, nil)
         hasDiverged = code == SupervisedProcess.divergence
         let isPermanent = hasDiverged || code == SupervisedProcess.storageFailure
-        if code == 0 || (wasStopping && !isPermanent) { return supervision.stopped() }
+        if code == 0 || (wasStopping && !isPermanent && job != .compare) { return supervision.stopped() }
         let reason = process.readFailure()
         if job == .convert { conversionProblem = "the conversion failed: \(reason)" }
         fail(reason, isPermanent: isPermanent)
