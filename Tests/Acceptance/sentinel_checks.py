@@ -84,7 +84,7 @@ def sentinel_events_follow_a_planned_stop_a_crash_and_a_pause(engine):
 
 @check(["lmdb"])
 def sentinel_port_identifies_itself_and_serves_no_keys(engine):
-    with with_sentinel_ports(SecureHosts(engine, 2, replicas=1)).up() as cluster:
+    with with_sentinel_ports(SecureHosts(engine, 2)).up() as cluster:
         cluster.add_user("app", "--read-write", "{db0}", password=PASSWORD)
         cluster.enable()
         port = SimpleNamespace(resp_port=cluster.host.port + 3)

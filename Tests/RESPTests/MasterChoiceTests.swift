@@ -111,6 +111,12 @@ private struct Hosts {
         #expect(hosts.switches == [1: [2]])
     }
 
+    @Test mutating func hostsThatShareARedisAddressHaveOneMaster() {
+        hosts.choices = (1...3).map { MasterChoice(host: "h\($0)", redis: Address(host: "lb", port: 1), sentinel: nil) }
+        hosts.run(15)
+        #expect(hosts.choices.map(\.isMaster) == [false, true, false])
+    }
+
     @Test mutating func theOnlySurvivorServesIfItLeads() {
         hosts.dead = [1, 3]
         hosts.run(2)

@@ -12,8 +12,8 @@ package struct MasterChoice: Sendable {
         package let redis: Address
         package let sentinel: Address?
         package var isReady: Bool = false
-        /// The Redis address of its own choice.
-        package var master: Address?
+        /// The gRPC address of its choice. Behind a load balancer, hosts may share their Redis address.
+        package var master: String?
         /// The term in which its replica leads the group of database 0, or 0.
         package var leaderTerm: UInt64 = 0
         package var isStableLeader: Bool = false
@@ -56,10 +56,11 @@ package struct MasterChoice: Sendable {
         (self.host, own) = (host, Report(redis: redis, sentinel: sentinel))
     }
 
-    package var master: Address? { own.master }
+    package var master: Address? { own.master == nil ? nil : lastMaster }
+    package var isMaster: Bool { own.master == host }
 
     /// Whether a responding host still sends its clients here.
-    package var isNamedByPeer: Bool { others.contains { $0.isUp && $0.report?.master == own.redis } }
+    package var isNamedByPeer: Bool { others.contains { $0.isUp && $0.report?.master == host } }
 
     private var others: [Peer] { peers.filter { $0.host != host } }
 
@@ -104,16 +105,21 @@ package struct MasterChoice: Sendable {
     /// Returns the events to publish.
     package mutating func choose(isReady: Bool) -> [Publication] {
         own.isReady = isReady
-        let reports = peers.compactMap { $0.host == host ? own : $0.isUp ? $0.report : nil }
-        let term = reports.map(\.leaderTerm).max() ?? 0
-        func rank(_ report: Report) -> Int {
+        let reports = peers.compactMap { peer in
+            (peer.host == host ? own : peer.isUp ? peer.report : nil).map { (host: peer.host, report: $0) }
+        }
+        let term = reports.map(\.report.leaderTerm).max() ?? 0
+        func rank(_ host: String, _ report: Report) -> Int {
             let leads = term > 0 && report.leaderTerm == term
-            return (leads && report.isStableLeader ? 4 : 0) + (report.master == report.redis ? 2 : 0) + (leads ? 1 : 0)
+            return (leads && report.isStableLeader ? 4 : 0) + (report.master == host ? 2 : 0) + (leads ? 1 : 0)
         }
         // A host that has just been cut off is still ready, and must not call clients to itself.
         let isConnected = term > 0 || 2 * (others.count(where: \.isUp) + 1) > peers.count
-        own.master = isConnected ? reports.filter(\.isReady).min { rank($0) > rank($1) }?.redis : nil
-        guard let master, case let old = exchange(&lastMaster, with: master), old != master else { return [] }
-        return SentinelView.events(from: old ?? own.redis, to: master)
+        let chosen = reports.filter { isConnected && $0.report.isReady }.min { rank($0.0, $0.1) > rank($1.0, $1.1) }
+        own.master = chosen?.host
+        guard let new = chosen?.report.redis, case let old = exchange(&lastMaster, with: new), old != new else {
+            return []
+        }
+        return SentinelView.events(from: old ?? own.redis, to: new)
     }
 }

@@ -21,7 +21,6 @@ final class Discovery: Sendable {
     private let calls: StatusCalls
     private let choice: Mutex<MasterChoice>
     private let isLeaving: Atomic<Bool> = Atomic(false)
-    private let redis: Address
 
     init(_ state: GatewayState, _ broker: PubSubBroker) {
         let options = state.options
@@ -30,11 +29,10 @@ final class Discovery: Sendable {
         let own =
             options.respAdvertised ?? Address(host: Address(options.address)?.host ?? "", port: options.respPort ?? 0)
         let sentinel = options.sentinelPort.map { Address(host: own.host, port: $0) }
-        redis = own
         choice = Mutex(MasterChoice(host: options.address, redis: own, sentinel: sentinel))
     }
 
-    var isMaster: Bool { choice.withLock { $0.master == redis } }
+    var isMaster: Bool { choice.withLock(\.isMaster) }
 
     func view(isSentinelPort: Bool) -> SentinelView {
         wakeup.signal()

@@ -40,14 +40,14 @@ extension MasterChoice.Report {
     fileprivate init?(_ wire: Flotilla_V1_Discovery) {
         guard let redis = Address(wire.redisAddress) else { return nil }
         self.init(redis: redis, sentinel: Address(wire.sentinelAddress))
-        (isReady, master) = (wire.ready, Address(wire.masterAddress))
+        (isReady, master) = (wire.ready, wire.masterAddress.isEmpty ? nil : wire.masterAddress)
         (leaderTerm, isStableLeader) = (wire.leaderTerm, wire.stableLeader)
     }
 
     var wire: Flotilla_V1_Discovery {
         .with {
             ($0.redisAddress, $0.sentinelAddress) = ("\(redis)", sentinel?.description ?? "")
-            ($0.ready, $0.masterAddress) = (isReady, master?.description ?? "")
+            ($0.ready, $0.masterAddress) = (isReady, master ?? "")
             ($0.leaderTerm, $0.stableLeader) = (leaderTerm, isStableLeader)
         }
     }

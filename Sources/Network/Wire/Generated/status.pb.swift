@@ -684,7 +684,7 @@ public nonisolated struct Flotilla_V1_Discovery: Sendable {
 
   public var ready: Bool = false
 
-  /// The Redis address of the host's choice; empty if it has none.
+  /// The gRPC address of the host's choice; empty if it has none.
   public var masterAddress: String = String()
 
   /// The term in which its replica leads the group of database 0, or 0.
