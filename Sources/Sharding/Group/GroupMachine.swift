@@ -366,8 +366,10 @@ public struct GroupMachine: StateMachine {
         } catch { return .failure(try context.refusal(after: error)) }
         // The row is changed where it lies: with many writes under way a copy costs more than all the rest.
         var isChanged = isNew
-        let spilled: [UInt64] = sessions.values[place].spilled
-        switch sessions.values[place].admit(stamp) {
+        let (spilled, admission, lowest) = Self.update(&sessions.values[place]) {
+            ($0.spilled, $0.admit(stamp), $0.lowest)
+        }
+        switch admission {
         case .answered(.spilled): return .success(try spilledResult(token, stamp.sequence, at: target, context))
         case .answered(let answer): return .success(answer)
         case .forgotten:
@@ -379,7 +381,6 @@ public struct GroupMachine: StateMachine {
         case .admitted(let hasForgotten): isChanged = isChanged || hasForgotten
         }
         if plant == .forgetsAnswersEarly { sessions.values[place].removeAnswers(below: stamp.sequence) }
-        let lowest = sessions.values[place].lowest
         invariant(
             stamp.sequence >= lowest,
             "write \(stamp.sequence) of a session of shard \(shard) is executed, and answers below \(lowest) are forgotten"
@@ -414,6 +415,12 @@ public struct GroupMachine: StateMachine {
 
     // MARK: - Sessions
 
+    /// Reading a field through the dictionary's subscript would copy the whole row.
+    @inline(__always)
+    private static func update<Value>(_ row: inout SessionRow, _ body: (inout SessionRow) -> Value) -> Value {
+        body(&row)
+    }
+
     /// Where the session's row lies; a new one at first sight, while its end is ahead of log time. A row goes only once
     /// its end has passed, so a session that is missing and not over was never here.
     private mutating func session(
@@ -423,7 +430,7 @@ public struct GroupMachine: StateMachine {
         var place = sessions.index(forKey: key)
         if place == nil, let stored = try row(key, family: family, in: context) { place = keep(stored, as: key) }
         if let place {
-            return sessions.values[place].end > now && !sessions.values[place].isClosed
+            return Self.update(&sessions.values[place]) { $0.end > now && !$0.isClosed }
                 ? .success((place, isNew: false)) : .failure(.sessionExpired(logTime: now))
         }
         guard stamp.end > now else { return .failure(.sessionExpired(logTime: now)) }
