@@ -164,7 +164,8 @@ def lose_writes_to_an_older_copy(cluster, restart_after_copy):
         wait_for("the second start in the registry", lambda: known_starts() == 2)
     absent.crash()
     cluster.put_many([(f"lost{number}", "1") for number in range(200)])
-    # A further write tells the follower that the earlier ones are committed.
+    # A follower applies entries late, and only a further write makes that durable.
+    cluster.wait_replicas_agree(100, count=2)
     cluster.run("kv", "put", "last", "1")
     for host in (witness, copied):
         host.crash()

@@ -93,6 +93,8 @@ def watch_mirror_equals_a_scan_after_kills_and_migrations(engine):
                 mirror[event["key"]] = event["value"]
                 require(old is None or event["value"].removeprefix(old).count(";") == 1, f"{event} follows {old}")
         require(mirror == contents, "the mirror differs from a scan")
+        # The drain has left one group too many, and a check fails if its group is deleted meanwhile.
+        cluster.wait_placed()
         cluster.run("group", "check")
 
 
