@@ -45,6 +45,8 @@ public struct EngineCapabilities: Sendable, Equatable {
     public var headroomBytes: UInt64
     /// A snapshot that stays open for a minute costs little. False: the engine's files grow by all that is written meanwhile.
     public var snapshotsMayLinger: Bool
+    /// It keeps writes that may lag in memory until a `synced` write, so the end of the process loses them.
+    public var defersWrites: Bool = false
 
     public init(formats: [String], headroomBytes: UInt64 = 0, snapshotsMayLinger: Bool = false) {
         self.formats = formats

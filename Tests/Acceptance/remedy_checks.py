@@ -6,6 +6,7 @@ import re
 import shlex
 import shutil
 import subprocess
+import time
 from collections import Counter
 from pathlib import Path
 
@@ -164,9 +165,9 @@ def lose_writes_to_an_older_copy(cluster, restart_after_copy):
         wait_for("the second start in the registry", lambda: known_starts() == 2)
     absent.crash()
     cluster.put_many([(f"lost{number}", "1") for number in range(200)])
-    # A follower applies entries late, and only a further write makes that durable.
+    # A follower applies entries late, and LMDB and SQLite persist the results a second later.
     cluster.wait_replicas_agree(100, count=2)
-    cluster.run("kv", "put", "last", "1")
+    time.sleep(2)
     for host in (witness, copied):
         host.crash()
     shutil.rmtree(copied.directory)
@@ -197,7 +198,7 @@ def only_copy_of_lost_writes_is_set_aside_and_reported(engine):
         wait_healthy(cluster)
 
 
-@check(["mixed"], waits=True)
+@check(["lmdb"], waits=True)
 def lost_writes_of_a_replaced_replica_are_set_aside(engine):
     with ManagedCluster(engine).up() as cluster:
         witness, copied, absent = lose_writes_to_an_older_copy(cluster, restart_after_copy=False)
@@ -211,7 +212,8 @@ def lost_writes_of_a_replaced_replica_are_set_aside(engine):
         wait_for("the deletion", lambda: not any(name[-1].isdigit() for name in witness.replicas()), 60)
         kept = [name for name in witness.replicas() if name.startswith("group")]
         expect(len(kept), 1)
-        _, dump = offline("snapshot", "dump", f"{witness.directory}/replicas/{kept[0]}")
+        path = f"{witness.directory}/replicas/{kept[0]}"
+        _, dump = offline("snapshot", "dump", path)
         expect(len(re.findall(r"lost\d", dump)), 200)
 
         def is_recorded():

@@ -267,6 +267,12 @@
 
         // MARK: - Writing
 
+        public var capabilities: EngineCapabilities {
+            var capabilities = EngineCapabilities(formats: [ChunkFormat.portable])
+            capabilities.defersWrites = true
+            return capabilities
+        }
+
         public func write(_ batch: WriteBatch, durability: Durability) throws(EngineError) {
             loadPace.noteWrite()
             defer { compactor.noteWrite(batch) }

@@ -51,7 +51,9 @@
         public var kind: EngineKind { .sqlite }
         public var workDone: UInt64 { steps.count }
         public var capabilities: EngineCapabilities {
-            EngineCapabilities(formats: [ChunkFormat.sqlite, ChunkFormat.portable], headroomBytes: 32 << 20)
+            var capabilities = EngineCapabilities(formats: [ChunkFormat.sqlite, ChunkFormat.portable])
+            (capabilities.headroomBytes, capabilities.defersWrites) = (32 << 20, true)
+            return capabilities
         }
 
         public convenience init(path: String, readOnly: Bool = false) throws(EngineError) {

@@ -8,19 +8,24 @@ final class Chores: Sendable {
         case drop([FamilyID])
         case reclaim
         case stock
+        /// Starts the delay before `persist`.
+        case schedulePersist
+        case persist
     }
 
     /// What is to be done at a time.
     private struct Agenda {
         /// When the next slice is due; `nil`: there is nothing to reclaim.
         var reclaimAt: Milliseconds? = 0
+        var persistAt: Milliseconds?
         /// What has failed. One pause is for all of them: each try takes the engine from its writers.
         private var retries: [Chore] = []
         private var retryAt: Milliseconds = 0
 
-        var wakeAt: Milliseconds? { retries.isEmpty ? reclaimAt : min(retryAt, reclaimAt ?? .max) }
+        var wakeAt: Milliseconds? { [reclaimAt, persistAt, retries.isEmpty ? nil : retryAt].compactMap(\.self).min() }
 
         mutating func takeDue(now: Milliseconds) -> Chore? {
+            if persistAt ?? .max <= now { return .persist }
             if !retries.isEmpty, retryAt <= now { return retries.removeFirst() }
             return reclaimAt ?? .max <= now ? .reclaim : nil
         }
@@ -38,11 +43,14 @@ final class Chores: Sendable {
     }
 
     private static let retryPause: Milliseconds = 200
+    private static let persistDelay: Milliseconds = 1_000
 
     let lane = Lane()
     private let engine: any StorageEngine
     private let families: FamilyTable
     private let spareFamilies: Int
+    private let defersWrites: Bool
+    private let isPersistDue: Atomic<Bool> = Atomic(false)
     /// Only the lane's thread has it.
     private let agenda = Mutex(Agenda())
     private let lastError = Mutex<EngineError?>(nil)
@@ -51,10 +59,16 @@ final class Chores: Sendable {
         self.engine = engine
         self.families = families
         self.spareFamilies = spareFamilies
+        defersWrites = engine.capabilities.defersWrites
         post(.stock)
     }
 
     func post(_ chore: Chore) { lane.post { [self] in attempt(chore) } }
+
+    /// Bounds how long applied state stays only in memory. After a crash, it is the proof that entries were committed.
+    func noteWrite() {
+        if defersWrites, !isPersistDue.exchange(true, ordering: .relaxed) { post(.schedulePersist) }
+    }
 
     /// What went wrong with the last one.
     var complaint: EngineError? { lastError.withLock { $0 } }
@@ -77,6 +91,12 @@ final class Chores: Sendable {
 
     private func carryOut(_ chore: Chore, _ agenda: inout Agenda) throws(EngineError) {
         switch chore {
+        case .schedulePersist: agenda.persistAt = HostClock.monotonic() + Self.persistDelay
+        case .persist:
+            agenda.persistAt = nil
+            isPersistDue.store(false, ordering: .relaxed)
+            // No acknowledgement depends on it, and the next write meets the same error.
+            try? engine.write(WriteBatch(), durability: .synced)
         case .drop(let unmapped):
             agenda.reclaimAt = agenda.reclaimAt ?? 0
             for (number, family) in unmapped.enumerated() {

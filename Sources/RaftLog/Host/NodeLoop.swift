@@ -137,6 +137,7 @@ public final class NodeLoop: Sendable {
 
     /// - Parameter gid: whose batch it has ended; `nil`: it was a part of one.
     func noteWrite(ending gid: GroupID?) {
+        chores.noteWrite()
         written.withLock { written in
             written.all += 1
             if let gid { written.ending[gid, default: 0] += 1 }
