@@ -4,7 +4,7 @@ import Testing
 
 @Suite struct WatchScenarioTests {
     static let events: [RedisCounts.Event] = [
-        .watchEvents, .expireEvents, .listedKeys, .resumedWatches, .expiredWatches, .locks,
+        .watchEvents, .expireEvents, .listedKeys, .resumedWatches, .expiredWatches, .locks, .overwrittenEvents,
     ]
 
     private func run(_ seed: UInt64, trace: ((String) -> Void)? = nil) -> World.Report {
