@@ -97,13 +97,17 @@ def sentinel_port_identifies_itself_and_serves_no_keys(engine):
         peer = wait_for("the peer", lambda: client("SENTINEL", "SENTINELS", "flotilla"))[0]
         expect(int(peer[peer.index(b"port") + 1]), cluster.hosts[1].port + 3)
 
-        # The user may read no channel. The first connection is Lettuce's, and the second that of node-redis.
-        def master():
-            reply = client("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "flotilla")
-            return reply and next(host for host in cluster.hosts if host.resp_port == int(reply[1]))
+        clients = [Redis(cluster, "app", host) for host in cluster.hosts]
 
-        wait_for("the leader's host", lambda: master() is cluster.leader(100), 30, 0.5)
-        host = master()
+        def common_leader():
+            cluster.ready()
+            leader = cluster.leader(100)
+            expected = [b"127.0.0.1", b"%d" % leader.resp_port]
+            named = [each("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "flotilla") for each in clients]
+            return named == [expected] * 2 and leader
+
+        host = wait_for("the leader's host", common_leader, 30, 0.5)
+        # The user may read no channel. The first connection is Lettuce's, and the second that of node-redis.
         everything = Redis(cluster, "app", SimpleNamespace(resp_port=host.port + 3))
         expect(everything("PSUBSCRIBE", "*")[0], b"psubscribe")
         patterns = Redis(cluster, "app", host)

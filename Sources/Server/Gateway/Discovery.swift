@@ -56,7 +56,10 @@ final class Discovery: Sendable {
         let (wasMaster, deadline) = (isMaster, ContinuousClock.now + Self.handoverMax)
         isLeaving.store(true, ordering: .relaxed)
         choose()
-        guard wasMaster, hasClients, choice.withLock({ $0.master != nil }) else { return }
+        guard wasMaster, hasClients else { return }
+        // A peer may have become ready since its last report.
+        if choice.withLock({ $0.master == nil }) { await runRound() }
+        guard choice.withLock({ $0.master != nil }) else { return }
         while choice.withLock(\.isNamedByPeer), .now < deadline {
             wakeup.signal()
             try? await Task.sleep(for: Self.interval.lowerBound)
