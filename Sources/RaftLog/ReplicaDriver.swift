@@ -340,7 +340,8 @@ public struct ReplicaDriver: Sendable {
         sendingSnapshots[peer] = (index, appliedBytesTotal)
     }
 
-    /// Suspends compaction for a time, but for no more than `snapshotRetainedBytes` of log. Repeat the call to extend it.
+    /// Suspends compaction for a time, until the log has grown by `snapshotRetainedBytes` or the limit of `limitLog`.
+    /// Repeat the call to extend the time.
     package mutating func holdLog(for duration: Milliseconds, now: Milliseconds) {
         if now >= logHeldUntil { logHeldFromBytes = appliedBytesTotal }
         logHeldUntil = now + duration
@@ -561,9 +562,8 @@ public struct ReplicaDriver: Sendable {
     public var hasMoreToWrite: Bool { hasMoreToApply || core.hasUnsaved }
 
     private mutating func nextCompaction() -> LogPosition? {
-        if core.now < logHeldUntil, appliedBytesTotal - logHeldFromBytes <= configuration.snapshotRetainedBytes {
-            return nil
-        }
+        let heldBytesMax = min(configuration.snapshotRetainedBytes, logBytesLimit)
+        if core.now < logHeldUntil, appliedBytesTotal - logHeldFromBytes <= heldBytesMax { return nil }
         let base = core.log.base.index
         var floor = core.applied > configuration.retainedEntries ? core.applied - configuration.retainedEntries : 0
         var freedBytes = 0

@@ -96,7 +96,7 @@ final class Chores: Sendable {
             agenda.persistAt = nil
             isPersistDue.store(false, ordering: .relaxed)
             // No acknowledgement depends on it, and the next write meets the same error.
-            try? engine.write(WriteBatch(), durability: .synced)
+            try? engine.sync()
         case .drop(let unmapped):
             agenda.reclaimAt = agenda.reclaimAt ?? 0
             for (number, family) in unmapped.enumerated() {
