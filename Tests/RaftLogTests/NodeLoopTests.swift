@@ -133,6 +133,25 @@ import Testing
         }
         #expect(dropped == family && disk.dropFailures.withLock { $0.isEmpty })
     }
+
+    @Test(.timeLimit(.minutes(1))) func aFailedPersistIsRepeatedAndClearsNoComplaint() async throws {
+        let fleet = try Fleet(nodes: 1, groups: [1])
+        defer { fleet.stop() }
+        let (host, disk) = (try await fleet.leader(of: 1).host, fleet.nodes[0].disk)
+        let failure = EngineError.unsupported("reclaiming")
+        // The first write takes a family, and restocking would clear the complaint.
+        _ = try await fleet.list(of: 1)
+        try await fleet.add("first", to: 1)
+        disk.reclaimFailure.withLock { $0 = failure }
+        host.discard([try fleet.nodes[0].families.take()])
+        disk.syncFailures.withLock { $0 = [.noSpace(place: "disk"), .noSpace(place: "disk")] }
+        let (syncs, synced) = AsyncStream.makeStream(of: Void.self)
+        disk.afterSync.withLock { $0 = { synced.yield() } }
+        try await fleet.add("write", to: 1)
+        for await _ in syncs { break }
+        #expect(disk.syncFailures.withLock { $0.isEmpty })
+        #expect(host.status.condition == failure)
+    }
 }
 
 /// Nodes in one process, each with a replica of every group.
@@ -261,6 +280,9 @@ private final class WatchedDisk: StorageEngine, @unchecked Sendable {
     let afterNextWrite = Mutex<(@Sendable () -> Void)?>(nil)
     let dropFailures = Mutex<[EngineError]>([])
     let afterDrop = Mutex<(@Sendable (FamilyID) -> Void)?>(nil)
+    let reclaimFailure = Mutex<EngineError?>(nil)
+    let syncFailures = Mutex<[EngineError]>([])
+    let afterSync = Mutex<(@Sendable () -> Void)?>(nil)
     private let inner = MemoryEngine()
     private let condition = NSCondition()
     private var isHeld = false
@@ -290,11 +312,26 @@ private final class WatchedDisk: StorageEngine, @unchecked Sendable {
         afterDrop.withLock { $0 }?(family)
     }
 
+    func reclaim() throws(EngineError) -> Bool {
+        if let failure = reclaimFailure.withLock({ $0 }) { throw failure }
+        return try inner.reclaim()
+    }
+
+    func sync() throws(EngineError) {
+        if let failure = syncFailures.withLock({ $0.popLast() }) { throw failure }
+        try inner.sync()
+        afterSync.withLock { $0 }?()
+    }
+
+    var capabilities: EngineCapabilities {
+        var capabilities = inner.capabilities
+        capabilities.defersWrites = true
+        return capabilities
+    }
+
     var name: EngineName { inner.name }
-    var capabilities: EngineCapabilities { inner.capabilities }
     func families() throws(EngineError) -> [FamilyID] { try inner.families() }
     func createFamily(_ family: FamilyID) throws(EngineError) { try inner.createFamily(family) }
-    func reclaim() throws(EngineError) -> Bool { try inner.reclaim() }
     func export(
         _ family: FamilyID, from snapshot: any ReadSnapshot, format: String, to directory: String
     ) throws(EngineError) -> FamilyManifest { throw .unsupported("exports") }
@@ -304,7 +341,6 @@ private final class WatchedDisk: StorageEngine, @unchecked Sendable {
     func checkpoint(to directory: String) throws(EngineError) { throw .unsupported("checkpoints") }
     func statistics(of family: FamilyID) throws(EngineError) -> FamilyStatistics { try inner.statistics(of: family) }
     func statistics() throws(EngineError) -> EngineStatistics { try inner.statistics() }
-    func sync() throws(EngineError) { try inner.sync() }
     func compact() throws(EngineError) {}
     func close() throws(EngineError) { try inner.close() }
 }

@@ -83,7 +83,10 @@ final class Chores: Sendable {
     private func attempt(_ chore: Chore) {
         do throws(EngineError) {
             try agenda.withLock { (agenda) throws(EngineError) in try carryOut(chore, &agenda) }
-            lastError.withLock { $0 = nil }
+            switch chore {
+            case .schedulePersist, .persist: break
+            case .drop, .reclaim, .stock: lastError.withLock { $0 = nil }
+            }
         } catch {
             lastError.withLock { $0 = error }
         }
@@ -95,8 +98,8 @@ final class Chores: Sendable {
         case .persist:
             agenda.persistAt = nil
             isPersistDue.store(false, ordering: .relaxed)
-            // No acknowledgement depends on it, and the next write meets the same error.
-            try? engine.sync()
+            // No acknowledgement depends on it, so a failure only schedules another attempt.
+            do { try engine.sync() } catch { noteWrite() }
         case .drop(let unmapped):
             agenda.reclaimAt = agenda.reclaimAt ?? 0
             for (number, family) in unmapped.enumerated() {
