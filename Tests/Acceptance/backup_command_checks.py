@@ -12,6 +12,7 @@ from pathlib import Path
 from checks import check
 from docs_checks import run_transcript
 from gateway_checks import get
+from freezing import freeze
 from harness import PROGRAM, Unsupported, own_mounts, require, wait_for
 from managed_cluster import ManagedCluster, one_host
 from redis_checks import Line
@@ -97,7 +98,7 @@ def backup_outlasts_its_retention_while_a_restore_reads_it(engine):
                               env=cluster.environment()) as restore:
             try:
                 wait_for("the first key", lambda: len(cluster.contents()) > 20)
-                restore.send_signal(signal.SIGSTOP)
+                freeze(restore.pid)
                 cluster.run("backup", "now")
                 wait_for("the deletion", lambda: re.search("is being read|deleted the", cluster.host.log_text()))
                 require(backup.exists(), "the backup was deleted during its restore")

@@ -17,6 +17,8 @@ import sys
 import tempfile
 import time
 
+from freezing import freeze
+
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 PROGRAM = os.path.join(ROOT, "output", "flotilla")
 MIXED = ["rocksdb", "lmdb", "sqlite"]
@@ -246,7 +248,10 @@ class Node:
             self.process = None
 
     def signal(self, number):
-        self.process.send_signal(number)
+        if number == signal.SIGSTOP and self.process.poll() is None:
+            freeze(self.pid)
+        else:
+            self.process.send_signal(number)
 
     def log_text(self):
         with open(self.log, errors="replace") as log:

@@ -12,6 +12,7 @@ import threading
 import time
 
 from checks import check
+from freezing import freeze
 from harness import PROGRAM, Cluster, Writers, free_ports, own_mounts, require, wait_for
 from managed_cluster import ManagedCluster, one_host, two_groups
 from restore_checks import checksums, inspect, restore
@@ -221,7 +222,7 @@ def a_serving_cluster_is_backed_up_and_moves_wait(engine):
                 wait_for("files", lambda: any(
                     name.endswith("chunk") for path, _, names in os.walk(out) for name in names if "/group-" in path))
                 # However slow the machine is, it isn't over before all of this is asked.
-                tool.send_signal(signal.SIGSTOP)
+                freeze(tool.pid)
                 code, _, err = old.cli("controller", "move", "0", str(target))
                 require(code == 0 and "waits: moves are held by backup create" in err, f"move: exit {code}: {err}")
                 config = old.query()
@@ -346,7 +347,7 @@ def a_backup_that_lost_its_hold_is_not_sealed(engine):
         wait_for("files", lambda: any(
             name.endswith("chunk") for path, _, names in os.walk(out) for name in names if "/group-" in path))
         try:
-            tool.send_signal(signal.SIGSTOP)
+            freeze(tool.pid)
             wait_for("the hold to expire", lambda: not cluster.probe.config().HasField("hold"))
             target = 101 if cluster.owners()[0] == 100 else 100
             cluster.move(0, target)

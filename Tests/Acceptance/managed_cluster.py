@@ -7,6 +7,7 @@ import subprocess
 from pathlib import Path
 
 import harness
+from freezing import freeze
 from harness import MIXED, PROGRAM, Cluster, Failure, Node, ports_below_the_systems, reserve, wait_for
 
 
@@ -28,7 +29,10 @@ class Replica:
         self.gid, self.number = int(flags.get("--gid", 0)), int(flags["--id"])
 
     def signal(self, number):
-        os.kill(self.pid, number)
+        if number == signal.SIGSTOP:
+            freeze(self.pid)
+        else:
+            os.kill(self.pid, number)
 
 
 class Host(Node):

@@ -17,6 +17,7 @@ from unittest import mock
 from auth_cluster import PASSWORD, SecureHosts
 from checks import check
 from docs_checks import code_blocks
+from freezing import freeze
 from harness import PROGRAM, ROOT, Unsupported, built, require, wait_for
 from managed_cluster import ManagedCluster, one_host
 from redis_checks import Line
@@ -118,8 +119,7 @@ def python_calls_and_watches_leave_a_silent_host_and_write_once(engine):
             pool.submit(lambda: [seen.extend(int(event.value) for event in update.events) for update in watch])
             writers = [pool.submit(add) for _ in range(3)]
             wait_for("events", lambda: len(seen) > 10)
-            for pid in (silent.pid, *silent.children()):
-                os.kill(pid, signal.SIGSTOP)
+            freeze(silent.pid, *silent.children())
             before = len(sums)
             wait_for("writes and events through another host", lambda: seen[-1] > before + 10, 20)
             stop.set()

@@ -9,6 +9,7 @@ from contextlib import ExitStack, contextmanager
 
 from checks import check
 from faulty_disk import faulty_disk, stalled
+from freezing import freeze
 from gateway_checks import PlainRedis, expect, get, paused
 from harness import Failure, require, wait_for
 from managed_cluster import ManagedCluster, one_host
@@ -22,8 +23,7 @@ def wait_ready(host):
 def frozen(hosts):
     """To the other hosts, this looks like a network partition."""
     pids = [pid for host in hosts for pid in (host.pid, *host.children())]
-    for pid in pids:
-        os.kill(pid, signal.SIGSTOP)
+    freeze(*pids)
     try:
         yield
     finally:
