@@ -163,6 +163,19 @@ import Testing
         #expect(node.forwarded.isEmpty)
     }
 
+    @Test(arguments: ["SET a first", "GET a", "MGET a b"], [(2, 1_000, "1"), (11, 1_000, "0"), (11, 0, "1")])
+    func writesBehindASlowSuccessAreDroppedAfterATimeout(slow: String, _ test: (ticks: Int, waited: Int, count: String))
+        throws
+    {
+        node.isLeader = false
+        client.send(slow)
+        client.send("SET z late")
+        client.close(after: UInt64(test.waited))
+        try tick(test.ticks)
+        node.isLeader = true
+        #expect(try other.run() == [] && other.run("EXISTS z") == [test.count])
+    }
+
     @Test func aMergedBatchIsRepeatedWithoutItsLateWrite() throws {
         node.adopt(owner: 8, number: 2)
         node.isLeader = false

@@ -55,6 +55,12 @@ extension CommandScheduler {
         if !isReading, pause.isHolding { refuseUnstarted(with: Self.pausedReply) }
     }
 
+    /// Call it after a result. The commands behind a slow one could undo what their client has written since it gave up.
+    func refuseUnstartedIfLate() {
+        guard caller.hasGivenUp, pipeline.host.nanoseconds > startedAt + PauseDetector.nanosecondsMin else { return }
+        refuseUnstarted(with: .error("TRYAGAIN \(KvError.dropped.message)"))
+    }
+
     /// Ends the connection. Input that is not decoded yet gets one reply.
     func refuseUnstarted(with error: RESPValue) {
         for number in queue.removeWaiting(where: { _ in true }) { replies.finish(number, error) }

@@ -33,6 +33,7 @@ struct PublicationQueue {
 extension CommandScheduler {
     func startPublishing() {
         guard let mailbox, let batch = publications.startBatch() else { return }
+        startedAt = pipeline.host.nanoseconds
         delegate?.publish(batch) { mailbox.add(.published(Array(zip(batch.map { $0.number }, $0)))) }
     }
 }

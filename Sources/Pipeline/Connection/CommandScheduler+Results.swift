@@ -17,16 +17,21 @@ extension CommandScheduler {
                 roundBytes += LargeReply.bytes(of: result)
                 let completions = queue.finish(index, result)
                 if !completions.isEmpty { complete(completions, bytes: exchange(&roundBytes, with: 0)) }
+                refuseUnstartedIfLate()
             case .encoded(let number, let reply, let messages): finish(number, reply, messages)
-            case .scattered(let number, let result): complete(number, slot: 0, result)
+            case .scattered(let number, let result):
+                complete(number, slot: 0, result)
+                refuseUnstartedIfLate()
             case .blocking(let id, let event): if blocked?.call.client.id == id { advanceBlocked(event) }
             case .reply(let number, let reply, let bytes, let isLast):
                 replies[number].bytes += bytes
                 replies.finish(number, reply)
                 if isLast { isEnding = true }
+                refuseUnstartedIfLate()
             case .published(let finished):
                 publications.finishBatch()
                 for (number, reply) in finished { replies.finish(number, reply) }
+                refuseUnstartedIfLate()
             case .login(let number, let result):
                 conversation.login.update(pipeline.host.authorizer)
                 replies.finish(number, conversation.finishLogin(result))
@@ -115,13 +120,6 @@ extension CommandScheduler {
         if error.code == .outcomeUnknown { isEnding = true }
         if error.code == .outcomeUnknown, let pop = replies[number].pop {
             pipeline.requeuer.reportLoss(from: pop.key, because: error.message, pipeline)
-        }
-        if caller.hasGivenUp, let start = replies[number].command?.start,
-            pipeline.host.nanoseconds > start + PauseDetector.nanosecondsMin,
-            error.code.isTransient || error.code == .outcomeUnknown
-        {
-            // The commands behind a late write are late too.
-            refuseUnstarted(with: .error("TRYAGAIN \(KvError.dropped.message)"))
         }
         guard presence != .closed else {
             // Each further command would wait for the same outage.

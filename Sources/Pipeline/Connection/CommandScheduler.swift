@@ -52,8 +52,8 @@ package final class CommandScheduler {
     package internal(set) var isStopping: Bool = false
     /// After EOF, the time of the last command or reply, in `PipelineHost.nanoseconds`.
     var progressAt: UInt64 = 0
-    /// The start of the latest command or round, in the same units.
-    private(set) var startedAt: UInt64 = 0
+    /// The start of the running command, round or batch of publications, in the same units.
+    var startedAt: UInt64 = 0
     /// EOF came during a read, and no reply has been written since.
     var mayHaveTimedOut: Bool = false
     /// The requeue writes of undelivered pops, in reverse order.
@@ -231,7 +231,8 @@ package final class CommandScheduler {
         let pending = PendingReply(version: conversation.version, isMuted: isMuted)
         pending.command = (conversation.lastCommand, PendingReply.Words(words), decodedAt)
         (pending.reading, self.isExclusive) = (reading, isExclusive)
-        (pending.onlyReads, startedAt) = (startsRead, decodedAt)
+        pending.onlyReads = startsRead
+        if replies.running == 0 { startedAt = decodedAt }
         replies.append(pending)
         return replies.nextNumber - 1
     }
