@@ -210,20 +210,20 @@ def redis_clients_are_listed_and_killed_through_any_host(engine):
         expect(admin.ask("CLIENT", "KILL", f"127.0.0.1:{lines[4].socket.getsockname()[1]}"), b"+OK")
         expect([lines[2].answer(), lines[4].answer()], [b"(closed)"] * 2)
         expect([lines[number].ask("PING") for number in (0, 1, 3, 5)], [b"+PONG"] * 4)
-        near, far = (stack.enter_context(socket.socket()) for _ in range(2))
+        twins = [stack.enter_context(socket.socket()) for _ in cluster.hosts]
         source = ("127.0.0.1", free_ports(1)[0])
-        for twin, host in ((near, cluster.hosts[0]), (far, cluster.hosts[1])):
+        for twin, host in zip(twins, cluster.hosts, strict=True):
             twin.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             twin.settimeout(10)
             twin.bind(source)
             twin.connect(("127.0.0.1", host.resp_port))
             twin.sendall(b"PING\r\n")
             expect(twin.recv(16), b"+PONG\r\n")
-        # Two connections from one source port are different clients.
+        # Connections from one source port to several hosts are different clients.
         expect(admin.ask("CLIENT", "KILL", "ADDR", f"127.0.0.1:{source[1]}"), b":1")
-        expect(near.recv(16), b"")
-        expect(admin.ask("CLIENT", "KILL", "ADDR", f"127.0.0.1:{source[1]}"), b":1")
-        expect(far.recv(16), b"")
+        expect(twins[0].recv(16), b"")
+        expect([admin.ask("CLIENT", "KILL", "ADDR", f"127.0.0.1:{source[1]}") for _ in range(2)], [b":1"] * 2)
+        expect([twin.recv(16) for twin in twins[1:]], [b""] * 2)
         with frozen([cluster.hosts[2]]):
             expect(listed(), [0, 1, 3])
         wait_for("the resumed host", lambda: listed() == [0, 1, 3, 5])

@@ -55,11 +55,14 @@ final class SharedCaches: Sendable {
     func clusterClients(_ query: ClientQuery, local: [Int64: String]) async -> [Int64: String] {
         var (query, found) = (query, local)
         query.ids?.subtract(local.keys)
+        guard query.ids?.isEmpty != true else { return found }
         // A client's address means one connection, but its machine may use the same port towards another host.
-        guard query.ids?.isEmpty != true, query.address == nil || local.isEmpty else { return found }
-        await send(.clients(query), to: peers) { _, response in
-            found.merge(response.clients) { own, _ in own }
-            return query.ids?.allSatisfy { found[$0] != nil } == true
+        let waves = query.address == nil ? [peers] : peers.sorted().map { [$0] }
+        for wave in waves where query.address == nil || found.isEmpty {
+            await send(.clients(query), to: wave) { _, response in
+                found.merge(response.clients) { own, _ in own }
+                return query.ids?.allSatisfy { found[$0] != nil } == true
+            }
         }
         return found
     }
