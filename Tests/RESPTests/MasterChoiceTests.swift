@@ -142,6 +142,12 @@ private struct Hosts {
         }
     }
 
+    @Test mutating func aRoundThatWasOvertakenIsIgnored() {
+        hosts.choices[0].record(
+            ["h2": .failed, "h3": .failed], of: ["h1", "h2", "h3"], leaderTerm: 0, start: hosts.now - 500)
+        #expect(hosts.choices[0].choose(isReady: true).isEmpty && hosts.masters == [2, 2, 2])
+    }
+
     /// Every sequence of three faults, followed by a calm period with any one host down.
     @Test func hostsAgreeOnAReadyHostAfterAnyFaults() {
         for sequence in 0..<12 * 12 * 12 {

@@ -88,6 +88,8 @@ package struct MasterChoice: Sendable {
     ///   - start: when the requests were sent.
     package mutating func record(_ responses: [String: Response], of hosts: [String], leaderTerm: UInt64, start: UInt64)
     {
+        // The round before a stop can overtake the periodic one.
+        guard start >= roundStart else { return }
         if start >= roundStart + Self.reportLifetime { own.master = nil }
         if exchange(&own.leaderTerm, with: leaderTerm) != leaderTerm { leaderSince = start }
         (own.isStableLeader, roundStart) = (leaderTerm > 0 && start >= leaderSince + Self.stableTime, start)
