@@ -10,7 +10,7 @@ package final class Caller: Sendable {
     private let deadline: UInt64?
     private let clock: @Sendable () -> UInt64
     private let isCancelled: Atomic<Bool> = Atomic(false)
-    private let hasStoppedWaiting: Atomic<Bool> = Atomic(false)
+    private let timeout: Atomic<UInt64> = Atomic(.max)
     private let isWatched: Atomic<Bool> = Atomic(false)
     private let parent: Caller?
 
@@ -51,10 +51,12 @@ package final class Caller: Sendable {
 
     package func cancel() { isCancelled.store(true, ordering: .relaxed) }
 
-    /// A Redis client has waited for a reply and then closed, as it does after a timeout.
-    var hasGivenUp: Bool {
-        get { hasStoppedWaiting.load(ordering: .relaxed) }
-        set { hasStoppedWaiting.store(newValue, ordering: .relaxed) }
+    /// A Redis client has waited this long for a reply and then closed, as it does after a timeout.
+    func giveUp(after nanoseconds: UInt64) { timeout.store(nanoseconds, ordering: .relaxed) }
+
+    /// Whether its client has given up on a command that began at `start`, and may have written newer values since.
+    func hasGivenUp(onCommandFrom start: UInt64, now: UInt64) -> Bool {
+        now - min(now, start) > timeout.load(ordering: .relaxed)
     }
 
     /// Its Redis connection is open and is being read, so a close would be noticed.

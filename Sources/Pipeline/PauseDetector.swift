@@ -13,8 +13,8 @@ package final class PauseDetector: Sendable {
     }
 
     package static let tickMilliseconds: UInt64 = 200
-    /// The shortest pause. It is also the age from which the write of a client that has given up is late.
-    static let nanosecondsMin: UInt64 = 2_000_000_000
+    /// The shortest pause.
+    private static let nanosecondsMin: UInt64 = 2_000_000_000
     /// Counted in ticks, so that a process that wakes slowly still has time to read.
     private static let settlingTicks: Int = 2
 
@@ -27,9 +27,13 @@ package final class PauseDetector: Sendable {
     package init() {}
 
     /// Call it every `tickMilliseconds`, each time after all event loops have had a turn.
-    package func tick(now: UInt64) {
+    ///
+    /// - Returns: the length of the pause that has just ended, if any.
+    @discardableResult
+    package func tick(now: UInt64) -> UInt64? {
         latest.withLock { pause in
-            if case let deadline = tickDeadline.load(ordering: .relaxed), now > deadline {
+            let deadline = tickDeadline.load(ordering: .relaxed)
+            if now > deadline {
                 if pause.ticksLeft == 0 { pause.start = deadline - Self.nanosecondsMin }
                 (pause.end, pause.ticksLeft) = (now, Self.settlingTicks)
                 settledAt.store(.max, ordering: .relaxed)
@@ -38,6 +42,7 @@ package final class PauseDetector: Sendable {
                 if pause.ticksLeft == 0 { settledAt.store(now + 1, ordering: .relaxed) }
             }
             tickDeadline.store(now + Self.nanosecondsMin, ordering: .releasing)
+            return now > deadline ? now - deadline + Self.nanosecondsMin : nil
         }
     }
 

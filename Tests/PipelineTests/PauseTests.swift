@@ -134,13 +134,13 @@ import Testing
     }
 
     /// The owner is paused, and this node is not.
-    @Test(arguments: [(0, false), (1_000, true)])
-    func retriesEndTwoSecondsAfterAClientHasTimedOut(waited: Int, isDropped: Bool) throws {
+    @Test(arguments: [(0, 9, false), (100, 1, true), (1_000, 4, true), (5_000, 9, true)])
+    func retriesEndWithTheTimeoutOfAClosedClient(waited: Int, ticks: Int, isDropped: Bool) throws {
         node.isLeader = false
         client.send("SET a late")
         client.send("SET a later")
         client.close(after: UInt64(waited))
-        try tick(9)
+        try tick(ticks)
         #expect(node.forwarded.map { $0.request.isAbandoned?() } == [false])
         try tick(2)
         #expect(node.forwarded.map { $0.request.isAbandoned?() } == [isDropped])
@@ -174,6 +174,38 @@ import Testing
         try tick(test.ticks)
         node.isLeader = true
         #expect(try other.run() == [] && other.run("EXISTS z") == [test.count])
+    }
+
+    @Test func aClientWithoutRepliesCannotTimeOut() throws {
+        node.isLeader = false
+        client.send("CLIENT REPLY OFF|SET a first")
+        try tick(1)
+        client.send("SET z last")
+        client.close(after: 100)
+        try tick(11)
+        node.isLeader = true
+        #expect(try other.run() == [] && other.run("EXISTS z") == ["1"])
+    }
+
+    @Test(arguments: [0, 1_000]) func aDeleteOfManySlotsStopsAfterATimeout(waited: Int) throws {
+        let keys = (0..<40).map { "k\($0)" }
+        for key in keys { try node.put(key, "v") }
+        node.isLeader = false
+        client.send("DEL " + keys.joined(separator: " "))
+        client.close(after: UInt64(waited))
+        try tick(11)
+        node.isLeader = true
+        #expect(
+            try other.run() == [] && other.run("EXISTS " + keys.joined(separator: " ")) == [waited > 0 ? "36" : "0"])
+    }
+
+    @Test(arguments: [(0, 2), (1_000, 1)]) func publicationsBehindASlowOneAreDropped(waited: Int, sent: Int) throws {
+        client.send("PUBLISH news first")
+        client.send("PUBLISH news late")
+        client.close(after: UInt64(waited))
+        node.advance(milliseconds: 1_500)
+        try node.settle()
+        #expect(client.publications == sent && node.pipeline.work.count(.client) == 1)
     }
 
     @Test func aMergedBatchIsRepeatedWithoutItsLateWrite() throws {

@@ -19,6 +19,8 @@ extension CommandScheduler {
 
     /// A client that closes this soon after its last command has not waited for the reply.
     private static let promptMillisecondsMax: UInt64 = 50
+    /// Bounds the estimate of a client's timeout.
+    private static let timeoutMilliseconds: ClosedRange<UInt64> = 250...2_000
     /// After EOF, a client that has had no reply for this long has given up.
     private static let replyNanosecondsMax: UInt64 = 1_000_000_000
     static let abandonedPop: RESPValue = .error(
@@ -118,11 +120,21 @@ extension CommandScheduler {
         progressAt = now - min(now / 1_000_000, silentMilliseconds) * 1_000_000
         hasClosedPromptly = silentMilliseconds < Self.promptMillisecondsMax
         pause.closedAt = now
-        // A client that shares its connection keeps sending while an earlier command times out.
-        caller.hasGivenUp =
-            !hasClosedPromptly || now >= (replies.first?.command?.start ?? now) + Self.promptMillisecondsMax * 1_000_000
+        if let timeout = clientTimeout(silentMilliseconds: silentMilliseconds, now: now) {
+            caller.giveUp(after: timeout)
+        }
         enter(isWaitingForElement ? .gone : .halfClosed)
         if !hasClosedPromptly { scheduleReadTimeout(now: now) }
+    }
+
+    /// The timeout in nanoseconds after which the client has probably closed, or `nil` if it has not waited.
+    private func clientTimeout(silentMilliseconds: UInt64, now: UInt64) -> UInt64? {
+        guard replies.first?.isMuted != true else { return nil }
+        let range = Self.timeoutMilliseconds
+        if !hasClosedPromptly { return min(max(silentMilliseconds, range.lowerBound), range.upperBound) * 1_000_000 }
+        // A client that shares its connection keeps sending while an earlier command times out. So does a bulk load.
+        let hasWaited = now >= (replies.first?.command?.start ?? now) + Self.promptMillisecondsMax * 1_000_000
+        return hasWaited ? range.upperBound * 1_000_000 : nil
     }
 
     /// A client that has waited for a read and then closed has probably timed out, and its retries would pile up.

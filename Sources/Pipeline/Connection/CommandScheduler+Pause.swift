@@ -57,13 +57,15 @@ extension CommandScheduler {
 
     /// Call it after a result. The commands behind a slow one could undo what their client has written since it gave up.
     func refuseUnstartedIfLate() {
-        guard caller.hasGivenUp, pipeline.host.nanoseconds > startedAt + PauseDetector.nanosecondsMin else { return }
+        guard caller.hasGivenUp(onCommandFrom: startedAt, now: pipeline.host.nanoseconds) else { return }
         refuseUnstarted(with: .error("TRYAGAIN \(KvError.dropped.message)"))
     }
 
     /// Ends the connection. Input that is not decoded yet gets one reply.
     func refuseUnstarted(with error: RESPValue) {
-        for number in queue.removeWaiting(where: { _ in true }) { replies.finish(number, error) }
+        for number in queue.removeWaiting(where: { _ in true }) + publications.removeWaiting() {
+            replies.finish(number, error)
+        }
         let hasInput = parked.take() != nil || input.heldBytes > 0
         end(with: hasInput && !isEnding ? error : nil)
     }

@@ -27,6 +27,14 @@ struct PublicationQueue {
         return exchange(&waiting, with: [])
     }
 
+    /// Removes the `PUBLISH` commands that have not started, and returns their numbers. A script's messages stay.
+    mutating func removeWaiting() -> [Int] {
+        let removed = waiting.filter { $0.reply == nil }
+        waiting.removeAll { $0.reply == nil }
+        payloadBytes = removed.flatMap(\.messages).reduce(payloadBytes) { $0 - $1.channel.count - $1.payload.count }
+        return removed.map(\.number)
+    }
+
     mutating func finishBatch() { payloadBytes -= exchange(&inFlight, with: (0, 0)).bytes }
 }
 

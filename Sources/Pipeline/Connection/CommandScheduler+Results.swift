@@ -133,7 +133,7 @@ extension CommandScheduler {
     func scatter(_ parts: [Conversation.Part], number: Int) {
         guard let mailbox else { return }
         charge(parts.reduce(0) { $0 + $1.transaction.payloadBytes }, to: number)
-        let (pipeline, caller) = (pipeline, caller)
+        let (pipeline, caller, start) = (pipeline, caller, startedAt)
         let state = Mutex(Scatter(parts))
         @Sendable func perform(_ step: Scatter.Step) {
             switch step {
@@ -141,6 +141,8 @@ extension CommandScheduler {
             case .done(let result): mailbox.add(.scattered(number: number, result))
             case .ask(let wave) where mailbox.budget.isFull && parts[wave.lowerBound].transaction.isRead:
                 perform(.done(.failure(.unreadResponses)))
+            case .ask(let wave) where caller.hasGivenUp(onCommandFrom: start, now: pipeline.host.nanoseconds):
+                for index in wave { perform(state.withLock { $0.heard(.failure(.dropped), of: index) }) }
             case .ask(let wave):
                 for index in wave {
                     pipeline.execute(CommandBatch(parts[index].transaction), for: caller, forwards: true) { result in

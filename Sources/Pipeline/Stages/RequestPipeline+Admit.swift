@@ -34,8 +34,7 @@ extension RequestPipeline {
     /// A write that is forwarded is also late if the pause was another node's, and its client has given up.
     func isLate(_ request: Request) -> Bool {
         isHeldByPause(request)
-            || !request.isRead && request.caller.hasGivenUp
-                && host.nanoseconds > request.start + PauseDetector.nanosecondsMin
+            || !request.isRead && request.caller.hasGivenUp(onCommandFrom: request.start, now: host.nanoseconds)
     }
 
     private func checkLimits(_ request: Request) -> KvError? {

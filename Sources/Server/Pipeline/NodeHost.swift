@@ -8,6 +8,7 @@ internal import Logging
 internal import NIOCore
 internal import NIOPosix
 internal import RaftHost
+internal import Synchronization
 
 /// Gives the request pipeline the real clocks, and a client of the cluster for forwarding.
 final class NodeHost: PipelineHost {
@@ -26,6 +27,7 @@ final class NodeHost: PipelineHost {
 
     init(_ options: ServeOptions, access: AccessControl, log: Logger, clusterID: @escaping @Sendable () -> [UInt8]) {
         (self.access, self.log, readClusterID) = (access, log, clusterID)
+        PauseDetector.log.withLock { $0 = log }
         var clientOptions = FlotillaClient.Options()
         clientOptions.security = options.clientSecurity
         let stored = ControllerContact.storedMembers(in: options.directory).filter { !options.controllers.contains($0) }

@@ -1,17 +1,23 @@
 internal import FlotillaAdmission
 internal import FlotillaPipeline
+internal import Logging
 internal import NIOCore
 internal import NIOPosix
 internal import RaftHost
+internal import Synchronization
 
 extension PauseDetector {
+    static let log: Mutex<Logger?> = Mutex(nil)
+
     /// To the clients, an event loop that is stalled is the same as a paused process.
     static let process: PauseDetector = {
         let (detector, group) = (PauseDetector(), MultiThreadedEventLoopGroup.singleton)
         let (loop, interval) = (group.any(), TimeAmount.milliseconds(Int64(tickMilliseconds)))
         loop.scheduleRepeatedAsyncTask(initialDelay: .zero, delay: interval) { _ in
             EventLoopFuture.andAllComplete(group.makeIterator().map { $0.submit {} }, on: loop).map {
-                detector.tick(now: HostClock.nanoseconds())
+                guard let pause = detector.tick(now: HostClock.nanoseconds()) else { return }
+                log.withLock { $0 }?.warning(
+                    "this process was paused for \(pause / 1_000_000) ms, and drops the writes of clients that gave up")
             }
         }
         return detector
