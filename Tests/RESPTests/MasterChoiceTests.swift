@@ -73,6 +73,8 @@ private struct Hosts {
         (hosts.dead, hosts.leaderTerms) = ([2], [3: 2])
         hosts.round(on: 3)
         hosts.round(on: 1)
+        #expect(hosts.masters == [3, 3] && hosts.switches.isEmpty, "the event waits until clients have reconnected")
+        hosts.run(1)
         #expect(hosts.switches == [1: [3], 3: [3]])
     }
 

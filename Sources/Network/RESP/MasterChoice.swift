@@ -43,6 +43,9 @@ package struct MasterChoice: Sendable {
     /// A host that has finished no round for this long was paused, and its report is outdated.
     private static let reportLifetime: UInt64 = 3_500
 
+    /// After a crash, clients reconnect and ask by themselves. ioredis stops for good if an event interrupts that.
+    private static let crashEventDelay: UInt64 = 1_000
+
     private let host: String
     private var own: Report
     /// Includes this host.
@@ -51,6 +54,9 @@ package struct MasterChoice: Sendable {
     private var leaderSince: UInt64 = 0
     /// The latest choice, also while there is none.
     private var lastMaster: Address?
+    /// The master in the latest event.
+    private var announced: Address?
+    private var eventsResumeAt: UInt64 = 0
 
     package init(host: String, redis: Address, sentinel: Address?) {
         (self.host, own) = (host, Report(redis: redis, sentinel: sentinel))
@@ -58,6 +64,8 @@ package struct MasterChoice: Sendable {
 
     package var master: Address? { own.master == nil ? nil : lastMaster }
     package var isMaster: Bool { own.master == host }
+
+    package var hasDelayedEvent: Bool { master != nil && announced != lastMaster }
 
     /// Whether a responding host still sends its clients here.
     package var isNamedByPeer: Bool { others.contains { $0.isUp && $0.report?.master == host } }
@@ -98,6 +106,8 @@ package struct MasterChoice: Sendable {
             switch responses[host] {
             case .report(let report): (peer.report, peer.misses) = (report, 0)
             case .timedOut: peer.misses = min(peer.misses + 1, Self.missesMax)
+            case .failed where host == own.master:
+                (peer.misses, eventsResumeAt) = (Self.missesMax, start + Self.crashEventDelay)
             case .failed, nil: peer.misses = Self.missesMax
             }
             return peer
@@ -119,7 +129,9 @@ package struct MasterChoice: Sendable {
         let isConnected = term > 0 || 2 * (others.count(where: \.isUp) + 1) > peers.count
         let chosen = reports.filter { isConnected && $0.report.isReady }.min { rank($0.0, $0.1) > rank($1.0, $1.1) }
         own.master = chosen?.host
-        guard let new = chosen?.report.redis, case let old = exchange(&lastMaster, with: new), old != new else {
+        guard let new = chosen?.report.redis else { return [] }
+        lastMaster = new
+        guard roundStart >= eventsResumeAt, case let old = exchange(&announced, with: new), old != new else {
             return []
         }
         return SentinelView.events(from: old ?? own.redis, to: new)

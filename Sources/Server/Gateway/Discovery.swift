@@ -97,6 +97,7 @@ final class Discovery: Sendable {
             for event in events {
                 for broker in [redisBroker, sentinelBroker] { _ = broker.deliver(event) }
             }
+            if choice.hasDelayedEvent { wakeup.signal() }
             if !events.isEmpty, let master = choice.master { state.log.info("Sentinel clients now use \(master)") }
         }
     }
