@@ -40,6 +40,27 @@ import Testing
         #expect(try scan(node, shards) { ($0.start, $0.end) = (bytes("d"), bytes("a")) } == "")
     }
 
+    @Test(arguments: [false, true]) func aPageOfManyShardsIsTheShortestFullPrefix(keysOnly: Bool) throws {
+        let node = try TestNode(shardCount: 16)
+        let sizes = [0, 60, 2, 1, 0, 1, 60]
+        let rows = (UInt8(33)..<123).map { (key: String(UnicodeScalar($0)), size: sizes[Int($0) % 7]) }
+        for (key, size) in rows { try node.put(key, String(repeating: "v", count: size)) }
+        let expired = ["A", "B", "K", "z"]
+        _ = try TestConnection(node).run(expired.map { "PEXPIRE \($0) 100" }.joined(separator: "|"))
+        node.advance(milliseconds: 5_000)
+        for step in 0..<600 {
+            let (start, limit): (Int, Int) = (step * 7 % 90, 1 + step % 37)
+            let bytesMax: Int = keysOnly ? 1_000_000 : 1 + step * 13 % 400
+            let rest = rows[start...].filter { !expired.contains($0.key) }
+            var (page, used) = ("", 0)
+            for row in rest.prefix(limit) where used < bytesMax { (page, used) = (page + row.key, used + 2 + row.size) }
+            let found = try scan(node, (0..<16).map { ShardID(clamping: $0) }) {
+                ($0.start, $0.limit, $0.bytesMax, $0.keysOnly) = (bytes(rows[start].key), limit, bytesMax, keysOnly)
+            }
+            #expect(found == page + (page.count < rest.count ? "+" : ""), "step \(step)")
+        }
+    }
+
     @Test func beforeVersion4AClusterScanReadsEachShard() throws {
         let node = try filledNode(.v3)
         #expect(try scan(node, [0, 1]) == "failedPrecondition")

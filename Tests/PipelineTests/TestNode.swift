@@ -54,13 +54,14 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
 
     private var turn: [() -> Void]?
     private var routes = RoutingTable()
+    private let shardCount: Int
     private let engine = MemoryEngine()
     private let families: FamilyTable
     private var storage: GroupStorage<GroupMachine>
 
-    /// It serves both shards. The keys `b` and `c` are in shard 0, and `a` and `d` in shard 1.
-    init(version: ClusterVersion = .newest, watchLimits: WatchLimits = WatchLimits()) throws {
-        self.watchLimits = watchLimits
+    /// It serves all shards. With two, the keys `b` and `c` are in shard 0, and `a` and `d` in shard 1.
+    init(version: ClusterVersion = .newest, watchLimits: WatchLimits = WatchLimits(), shardCount: Int = 2) throws {
+        (self.watchLimits, self.shardCount) = (watchLimits, shardCount)
         (knownVersion, activeVersion) = (version, version)
         families = try FamilyTable(engine: engine)
         layout = try families.layout(of: 7)
@@ -72,8 +73,8 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
             layout, machine: GroupMachine(historyObserver: HistorySignal()), in: engine.snapshot()
         ).storage
         try activate(version)
-        for shard: ShardID in [0, 1] {
-            try apply(GroupCommand.adopt(.init(shard: shard, epoch: 1), shardCount: 2).encoded)
+        for shard in (0..<shardCount).map({ ShardID(clamping: $0) }) {
+            try apply(GroupCommand.adopt(.init(shard: shard, epoch: 1), shardCount: shardCount).encoded)
         }
         adopt(owner: 7, number: 1)
     }
@@ -87,7 +88,7 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
         let map = ShardMap(
             number: number, clusterID: [1],
             groups: [7: .init(addresses: [address]), 8: .init(addresses: ["other"])],
-            shards: Array(repeating: .init(gid: owner, epoch: 1), count: 2))
+            shards: Array(repeating: .init(gid: owner, epoch: 1), count: shardCount))
         pipeline.adopt(map)
         routes.adopt(map)
     }

@@ -14,11 +14,11 @@ func compareKeys(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer
     return left.count - right.count
 }
 
-func compareKeys(_ left: [UInt8], _ right: UnsafeRawBufferPointer) -> Int {
+package func compareKeys(_ left: [UInt8], _ right: UnsafeRawBufferPointer) -> Int {
     left.withUnsafeBytes { compareKeys($0, right) }
 }
 
-func compareKeys(_ left: [UInt8], _ right: [UInt8]) -> Int {
+package func compareKeys(_ left: [UInt8], _ right: [UInt8]) -> Int {
     left.withUnsafeBytes { left in right.withUnsafeBytes { compareKeys(left, $0) } }
 }
 

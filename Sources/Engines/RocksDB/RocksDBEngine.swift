@@ -37,6 +37,7 @@
         let recovery: RocksOptions.Recovery
         package let space: Mutex<RocksSpace>
         private let compactor: RocksDBCompactor
+        private let idleIterators: RocksDBIdleIterators = RocksDBIdleIterators()
         private let memtableLimit: Mutex<RocksDBMemtableLimit>
         private let compactionDamage: Mutex<RocksDBCompactionDamage> = Mutex(RocksDBCompactionDamage())
 
@@ -97,6 +98,7 @@
 
         deinit {
             compactor.stop()
+            idleIterators.stop()
             rocksdb_writeoptions_destroy(buffered.value)
             rocksdb_writeoptions_destroy(synced.value)
             manifest.withLock { $0.close() }
@@ -218,6 +220,7 @@
             try rocksCall("\(path): dropping \(family)") { flotilla_drop_family(database.raw, handle.raw, $0) }
             state.withLock { $0.families[family] = nil }
             compactor.remove(handle)
+            idleIterators.discardAll()
             listFamilies(in: optionsFile)
         }
 
@@ -248,6 +251,12 @@
                 try space.withLock { (space) throws(EngineError) in try space.check(batch.byteCount) }
                 memtableLimit.withLock { $0.admit(batch.byteCount, database, families) }
                 compactor.noteWrite(bytes: batch.byteCount)
+                var previous: FamilyID?
+                for operation in batch.operations where exchange(&previous, with: operation.family) != operation.family
+                {
+                    if let family = families[operation.family] { idleIterators.willWrite(to: family) }
+                }
+                defer { idleIterators.finishWrite() }
                 var hasDeletes: Bool = false
                 for operation in batch.operations where operation.kind != .put {
                     if operation.kind == .delete {
@@ -309,8 +318,15 @@
             try state.withLock { (state) throws(EngineError) -> RocksSnapshot in
                 guard let database = state.database else { throw .closed }
                 if let poison = state.poison { throw .poisoned(poison) }
-                return RocksSnapshot(database, state.families, compactor)
+                return RocksSnapshot(database, state.families, compactor, idleIterators)
             }
+        }
+
+        /// Includes the closed snapshots that idle iterators still pin.
+        package func snapshotCount() throws(EngineError) -> UInt64 {
+            var count: UInt64 = 0
+            _ = rocksdb_property_int(try opened().0.raw, "rocksdb.num-snapshots", &count)
+            return count
         }
 
         /// Whether scans of the family need a point lookup per row.
@@ -386,6 +402,8 @@
             defer { rocksdb_ingestexternalfileoptions_destroy(options) }
             rocksdb_ingestexternalfileoptions_set_move_files(options, 1)
             try writer.withTurn { () throws(EngineError) in
+                idleIterators.willWrite(to: handle)
+                defer { idleIterators.finishWrite() }
                 let before: UInt64 = rocksdb_get_latest_sequence_number(database.raw)
                 do throws(EngineError) {
                     try rocksCall("\(path): loading \(paths[0])") {
@@ -438,6 +456,7 @@
 
         public func compact() throws(EngineError) {
             _ = try opened()
+            idleIterators.discardAll()
             compactor.reclaimSpace()
         }
 
@@ -446,6 +465,7 @@
 
         public func rewrite(_ progress: CompactionProgress) throws(EngineError) {
             _ = try opened()
+            idleIterators.discardAll()
             try compactor.compactAll(progress)
         }
 
@@ -453,6 +473,7 @@
             guard state.withLock({ $0.database != nil }) else { return }
             defer {
                 compactor.stop()
+                idleIterators.stop()
                 state.withLock { state in
                     state.families = FamilyMap()
                     state.always = nil

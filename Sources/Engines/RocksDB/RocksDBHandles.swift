@@ -69,6 +69,8 @@
         private let rangeDeletions: Atomic<Bool>
         private let firstDamage: Mutex<EngineError?> = Mutex(nil)
         let tombstones: Mutex<RocksDBTombstones>
+        /// The number of the latest write to it, which may not have finished. See `RocksDBIdleIterators`.
+        let lastWrite: Atomic<UInt64> = Atomic(0)
 
         init(raw: OpaquePointer, database: RocksDatabase, isCreated: Bool = false) {
             self.raw = raw

@@ -4,6 +4,8 @@
     /// A RocksDB iterator with its options and bounds. Creating one costs about as much as a short scan.
     final class RocksIterator {
         let raw: OpaquePointer
+        /// Set if it may be reused, and so outlive its `RocksSnapshot`.
+        let origin: RocksDBIdleIterators.Origin?
         private let options: OpaquePointer
         private let database: RocksDatabase
         private let family: RocksFamily
@@ -11,9 +13,10 @@
         private var bounds: UnsafeMutableRawBufferPointer
 
         init(
-            _ family: RocksFamily, in database: RocksDatabase, snapshot: OpaquePointer, lower: [UInt8], upper: [UInt8]?
+            _ family: RocksFamily, in database: RocksDatabase, snapshot: OpaquePointer,
+            origin: RocksDBIdleIterators.Origin? = nil, lower: [UInt8], upper: [UInt8]?
         ) {
-            (self.family, self.database) = (family, database)
+            (self.family, self.database, self.origin) = (family, database, origin)
             options = rocksdb_readoptions_create()
             rocksdb_readoptions_set_snapshot(options, snapshot)
             rocksdb_readoptions_set_total_order_seek(options, 1)

@@ -10,13 +10,19 @@
         fileprivate let options: OpaquePointer
         fileprivate let compactor: RocksDBCompactor
         fileprivate let isClosed = Atomic<Bool>(false)
-        /// By family number, from `expectShortScans` until `close`. Each keeps its tables and a few cached blocks.
-        private let idleIterators: Mutex<[UInt32: UnsafeSendable<RocksIterator>]?> = Mutex(nil)
+        private let idleIterators: RocksDBIdleIterators
+        private let writes: UInt64
+        @exclusivity(unchecked) private var expectsShortScans: Bool = false
+        /// From the first short scan until `close`. Each iterator keeps its tables and a few cached blocks.
+        private let reuse: Mutex<(origin: RocksDBIdleIterators.Origin, bundle: RocksDBIdleIterators.Bundle)?> = Mutex(
+            nil)
 
-        init(_ database: RocksDatabase, _ families: FamilyMap<RocksFamily>, _ compactor: RocksDBCompactor) {
-            self.compactor = compactor
-            self.database = database
-            self.families = families
+        init(
+            _ database: RocksDatabase, _ families: FamilyMap<RocksFamily>, _ compactor: RocksDBCompactor,
+            _ idleIterators: RocksDBIdleIterators
+        ) {
+            (self.database, self.families, self.compactor) = (database, families, compactor)
+            (self.idleIterators, writes) = (idleIterators, idleIterators.finishedWrites)
             snapshot = rocksdb_create_snapshot(database.raw)
             options = rocksdb_readoptions_create()
             rocksdb_readoptions_set_snapshot(options, snapshot)
@@ -26,24 +32,36 @@
 
         func close() {
             guard !isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
-            idleIterators.withLock { $0 = nil }
             rocksdb_readoptions_destroy(options)
-            rocksdb_release_snapshot(database.raw, snapshot)
+            guard let reused = reuse.withLock({ $0.take() }) else {
+                return rocksdb_release_snapshot(database.raw, snapshot)
+            }
+            idleIterators.keep(reused.bundle)
         }
 
-        func expectShortScans() { if !isClosed.load(ordering: .relaxed) { idleIterators.withLock { $0 = [:] } } }
+        func expectShortScans() { expectsShortScans = true }
 
         fileprivate func iterator(of family: RocksFamily, lower: [UInt8], upper: [UInt8]?) -> RocksIterator {
-            guard let upper, !lower.isEmpty,
-                let idle = idleIterators.withLock({ $0?.removeValue(forKey: family.number) })?.value
-            else { return RocksIterator(family, in: database, snapshot: snapshot, lower: lower, upper: upper) }
-            idle.move(to: lower, upper)
-            return idle
+            guard expectsShortScans, let upper, !lower.isEmpty else {
+                return RocksIterator(family, in: database, snapshot: snapshot, lower: lower, upper: upper)
+            }
+            let (origin, idle) = reuse.withLock { reuse in
+                let origin = reuse?.origin ?? RocksDBIdleIterators.Origin(snapshot, of: database, writes: writes)
+                if reuse == nil { reuse = (origin, idleIterators.take()) }
+                return (origin, UnsafeSendable(reuse?.bundle.iterators.removeValue(forKey: family.number)))
+            }
+            if let idle = idle.value, let older = idle.origin,
+                RocksDBIdleIterators.isUnchanged(family, between: older, origin)
+            {
+                idle.move(to: lower, upper)
+                return idle
+            }
+            return RocksIterator(family, in: database, snapshot: snapshot, origin: origin, lower: lower, upper: upper)
         }
 
         fileprivate func keep(_ iterator: RocksIterator, of family: RocksFamily) {
             let idle = UnsafeSendable(iterator)
-            idleIterators.withLock { $0?[family.number] = idle }
+            reuse.withLock { $0?.bundle.iterators[family.number] = idle.value }
         }
 
         private func handle(_ family: FamilyID) throws(EngineError) -> RocksFamily {
@@ -137,9 +155,8 @@
         private let reverse: Bool
         private let contents: CursorContents
         @exclusivity(unchecked) private(set) var valueBytesRead = 0
-        private let blocksReadBefore: UInt64
-        /// It has both bounds, and has met no error.
-        @exclusivity(unchecked) private var isReusable: Bool
+        /// It has met no error, and has not read from disk, which may leave it with large blocks beyond the cache's capacity.
+        @exclusivity(unchecked) private var isReusable: Bool = true
         @exclusivity(unchecked) private var isPositioned: Bool = false
         @exclusivity(unchecked) private var isFinished: Bool
 
@@ -156,16 +173,11 @@
             self.upper = upper
             self.reverse = reverse
             isFinished = upper.map { compareKeys(lower, $0) >= 0 } ?? false
-            isReusable = !isFinished && !lower.isEmpty && upper != nil
-            blocksReadBefore = flotilla_rocksdb_blocks_read()
             source = owner.iterator(of: family, lower: lower, upper: upper)
             iterator = source.raw
         }
 
-        /// An iterator that has read from disk may hold large blocks beyond the cache's capacity.
-        deinit {
-            if isReusable, flotilla_rocksdb_blocks_read() == blocksReadBefore { owner.keep(source, of: family) }
-        }
+        deinit { if isReusable, source.origin != nil { owner.keep(source, of: family) } }
 
         /// A key's block has its value too, which was read with it; this copies nothing.
         private func value() -> UnsafeRawBufferPointer {
@@ -204,7 +216,7 @@
         @inline(__always)
         private func advance() throws(EngineError) -> UnsafeRawBufferPointer? {
             if isFinished { return nil }
-            let skippedBefore: UInt64 = flotilla_rocksdb_skipped_tombstones()
+            let (skippedBefore, blocksBefore) = (flotilla_rocksdb_skipped_tombstones(), flotilla_rocksdb_blocks_read())
             switch (isPositioned, reverse) {
             case (false, false): rocksdb_iter_seek_to_first(iterator)
             case (false, true): rocksdb_iter_seek_to_last(iterator)
@@ -212,6 +224,7 @@
             case (true, true): if rocksdb_iter_valid(iterator) != 0 { rocksdb_iter_prev(iterator) }
             }
             isPositioned = true
+            if flotilla_rocksdb_blocks_read() != blocksBefore { isReusable = false }
             var key: UnsafeRawBufferPointer?
             if rocksdb_iter_valid(iterator) != 0 {
                 var count: Int = 0

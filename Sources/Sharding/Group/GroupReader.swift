@@ -185,62 +185,6 @@ public struct GroupReader {
         }
     }
 
-    /// One page of a shard: pairs from `start` on, below `end` if that is not empty.
-    ///
-    /// - Parameter bytesMax: the page ends with the pair that reaches it, also of keys alone where the engine has read so
-    ///   much for them: others wait until the page is made.
-    public func scan(
-        _ shard: ShardID, start: [UInt8], end: [UInt8], limit: Int, keysOnly: Bool, withExpiry: Bool = false,
-        bytesMax: Int
-    ) throws(EngineError) -> Result<(pairs: [KvPair], more: Bool), KeyRefusal> {
-        let family: FamilyID
-        switch try serving(shard) {
-        case .failure(let refusal): return .failure(refusal)
-        case .success(nil): return .success((pairs: [], more: false))
-        case .success(let found?): family = found
-        }
-        var pairs: [KvPair] = []
-        var bytes = 0
-        var more = false
-        let upper = end.isEmpty ? [KeyRows.user + 1] : KeyRows.userKey(end)
-        // Only its record shows that a key has expired. The expiry index tells whether a scan of keys must read those.
-        let firstExpiry: Milliseconds? = try keysOnly ? firstKeyEnd(in: family, after: 0) : nil
-        // Most pages have no key with a TTL, and need no time.
-        var now: Milliseconds? = try firstExpiry == nil ? nil : time(of: shard)
-        let readsRecords: Bool = !keysOnly || firstExpiry.map { $0 <= now ?? 0 } ?? false
-        let contents: CursorContents = readsRecords ? .pairs : .keys
-        let cursor = try view.cursor(
-            family, lower: KeyRows.userKey(start), upper: upper, reverse: false, reading: contents)
-        while !more {
-            if keysOnly, !pairs.isEmpty, cursor.valueBytesRead >= bytesMax {
-                // Whether there is a next key would take reading it.
-                more = true
-                break
-            }
-            let isFull = pairs.count >= limit || (bytes >= bytesMax && !pairs.isEmpty)
-            var (pair, expiry) = (KvPair(key: [], value: []), Milliseconds?.none)
-            let isShown: Void? = try cursor.next { key, value in
-                if readsRecords { expiry = KeyRows.end(ofRecord: value) }
-                if isFull || expiry ?? .max <= now ?? 0 { return }
-                pair.key = Array(UnsafeRawBufferPointer(rebasing: key.dropFirst()))
-                guard !keysOnly else { return }
-                let type = KeyRows.type(ofFlags: value.first)
-                if type == .string { pair.value = Array(KeyRows.value(ofRecord: value)) } else { pair.type = type.name }
-                if withExpiry { (pair.expiry, pair.version) = (expiry ?? .max, KeyRows.version(ofRecord: value)) }
-            }
-            if isShown == nil { break }
-            if let expiry {
-                if now == nil { now = try time(of: shard) }
-                if expiry <= now ?? 0 { continue }
-            }
-            more = isFull
-            if isFull { break }
-            bytes += 1 + pair.key.count + pair.value.count
-            pairs.append(pair)
-        }
-        return .success((pairs: pairs, more: more))
-    }
-
     /// One page of the sessions of a shard that is served here, in the order of their ends.
     public func sessions(
         _ shard: ShardID, after: KvSession?, limit: Int
