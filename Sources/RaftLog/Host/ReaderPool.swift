@@ -25,6 +25,8 @@ final class ReaderPool: @unchecked Sendable {
 
     /// A faster read cannot have waited for a disk.
     private static let blockedNanosecondsMin: UInt64 = 50_000
+    /// In nanoseconds. A read that runs for longer between its waits is limited by the CPU.
+    private static let cpuPerWaitMax: UInt64 = 100_000
     /// A read that needs this much CPU time returns megabytes. Many of them at once would exceed the memory budget.
     private static let largeNanosecondsMin: UInt64 = 2_000_000
     /// The reads of a stalled queue may be large. It adds a few threads at once, and then one per so many intervals.
@@ -173,7 +175,7 @@ final class ReaderPool: @unchecked Sendable {
                 next = monitor.withLock {
                     if number <= stalledAt { stalled -= 1 }
                     stalledIntervals = 0
-                    blockedShare += ((usage.switches > earlier.switches ? 1 : 0) - blockedShare) / 64
+                    blockedShare += ((Self.hasWaitedForDisk(from: earlier, to: usage) ? 1 : 0) - blockedShare) / 64
                     if isLarge { blockedShare /= 4 }
                     guard !isLarge || active <= wanted else {
                         active -= 1
@@ -205,8 +207,16 @@ final class ReaderPool: @unchecked Sendable {
         return (job, taken, posted)
     }
 
-    /// How often a thread has blocked, not counting preemptions, and its CPU time in nanoseconds.
-    private typealias Usage = (switches: Int, cpu: UInt64)
+    /// How often a thread has blocked, not counting preemptions, the blocks that it has read from a local disk, and its
+    /// CPU time in nanoseconds.
+    private typealias Usage = (switches: Int, blocks: Int, cpu: UInt64)
+
+    /// A long scan in memory also blocks now and then, on a lock. More threads would only make that more frequent.
+    /// A network file system counts no blocks, so frequent waits count too.
+    private static func hasWaitedForDisk(from earlier: Usage, to later: Usage) -> Bool {
+        let switches = UInt64(later.switches - earlier.switches)
+        return switches > 0 && (later.blocks > earlier.blocks || later.cpu - earlier.cpu < switches * cpuPerWaitMax)
+    }
 
     private static func threadUsage() -> Usage {
         // Glibc hides RUSAGE_THREAD from Swift.
@@ -215,6 +225,6 @@ final class ReaderPool: @unchecked Sendable {
         getrusage(thisThread, &usage)
         var time: timespec = timespec()
         clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
-        return (usage.ru_nvcsw, UInt64(time.tv_sec * 1_000_000_000 + time.tv_nsec))
+        return (usage.ru_nvcsw, usage.ru_inblock, UInt64(time.tv_sec * 1_000_000_000 + time.tv_nsec))
     }
 }
