@@ -61,13 +61,13 @@ def start_servers(options: argparse.Namespace, stack: contextlib.ExitStack) -> d
     return servers
 
 
-def rate(ports: list[int], words: list[str], keys: int, requests: int) -> float:
+def rate(ports: list[int], words: list[str], keys: int, requests: int, connections: int = CLIENTS) -> float:
     """Operations per second, with one redis-benchmark for each port. `words` may begin with further options."""
     share = max(1, requests // len(ports))
     with contextlib.ExitStack() as stack:
         runs = []
         for number, port in enumerate(ports):
-            clients = len(range(number, CLIENTS, len(ports)))
+            clients = len(range(number, connections, len(ports)))
             options = ["-p", str(port), "-c", str(clients), "-r", str(keys), "-n", str(share), "--csv"]
             runs.append(stack.enter_context(
                 subprocess.Popen(["redis-benchmark", *options, *words], stdout=subprocess.PIPE, text=True)))
