@@ -5,11 +5,13 @@ The cluster has one host, because the batching of replication depends on timing.
 
 import contextlib
 import os
+import re
 import signal
 import time
 from collections import Counter
 from collections.abc import Callable
 from functools import partial
+from pathlib import Path
 
 from checks import check
 from harness import built, require, wait_for
@@ -108,3 +110,29 @@ def gateway_requests_stay_within_their_counts(engine: str) -> None:
         before = meter.totals()
         lines[0].ask("GET", "absent")
         require(any(kind == "read" for kind, _ in meter.totals() - before), "engine reads are not counted")
+
+
+def connections_per_loop(host: Host, lines: list[Line]) -> list[int]:
+    """How many of the connections each epoll descriptor of the gateway watches, in descending order."""
+    ends = {(f"{host.resp_port:04X}", f"{line.socket.getsockname()[1]:04X}") for line in lines}
+    rows = [row.split() for row in Path(f"/proc/{host.pid}/net/tcp").read_text().splitlines()[1:]]
+    inodes = {int(row[9]) for row in rows if (row[1][-4:], row[2][-4:]) in ends}
+    counts = []
+    for path in Path(f"/proc/{host.pid}/fdinfo").iterdir():
+        with contextlib.suppress(FileNotFoundError):
+            watched = re.findall(r"(?m)^tfd:.* ino:(\w+)", path.read_text())
+            counts.append(sum(int(inode, 16) in inodes for inode in watched))
+    return sorted(filter(None, counts), reverse=True)
+
+
+@check(["lmdb"])
+def connections_fill_one_event_loop_before_the_next(engine: str) -> None:
+    flags = ["--event-loops=3", "--loop-connections=60"]
+    with one_host(engine, shards=1, flags=flags).up() as cluster, contextlib.ExitStack() as stack:
+        lines: list[Line] = []
+        for count, loops in ((20, 1), (70, 2), (130, 3)):
+            while len(lines) < count:
+                lines.append(stack.enter_context(Line(cluster.host.resp_port)))
+                require(lines[-1].ask("PING") == b"+PONG", "PING failed")
+            counts = connections_per_loop(cluster.host, lines)
+            require(len(counts) == loops and sum(counts) == count and counts[0] <= 60, f"the loops have {counts}")

@@ -50,7 +50,7 @@ EVERY_ENGINE = {
     "moving_every_shard_there_and_back_loses_nothing",
     "one_survivor_goes_on_for_a_group_that_lost_its_quorum",
 }
-# These modules and checks have concurrent clients. Their nodes run four event loops, whatever the machine.
+# These modules and checks have concurrent clients. Their nodes spread them over four event loops.
 FOUR_LOOPS = {
     "forwarding_checks",
     "notification_checks",
@@ -117,7 +117,7 @@ def is_full_only(check):
 
 
 def node_flags(check):
-    loops = ["--event-loops=4"] if is_in(FOUR_LOOPS, check) else []
+    loops = ["--event-loops=4", "--loop-connections=1"] if is_in(FOUR_LOOPS, check) else []
     return loops + ([] if is_in(DEFAULT_TIMERS, check) else LONG_TIMEOUTS)
 
 

@@ -62,9 +62,10 @@ package enum Program {
             if let config, arguments.contains("--check-config") { try StandardOutput.write(config.summary) }
             let node = (command as? GroupVerb.Serve)?.serve ?? (command as? ControllerVerb.Serve)?.serve
             let cores = (command is StartCommand ? 1 : node?.nodesPerHost).map(ServeOptions.cores)
+            let loops = node?.sizing.loops ?? (command as? StartCommand)?.tuning.loops
             FlotillaClient.prepareProcess(
-                eventLoops: node?.sizing.eventLoops ?? (command as? StartCommand)?.tuning.eventLoops,
-                default: cores.map(ServeOptions.defaultEventLoops))
+                eventLoops: loops?.eventLoops, default: cores.map(ServeOptions.defaultEventLoops))
+            if let loops { ServeOptions.fillEventLoops(connectionsPerLoop: loops.loopConnections) }
             try await (command as? any RedisKeyCommand)?.checkRedisMode()
             if var command = command as? any AsyncParsableCommand {
                 try await command.run()

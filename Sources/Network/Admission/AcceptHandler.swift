@@ -11,12 +11,16 @@ package final class AcceptHandler: ChannelInboundHandler {
     private static let pause: TimeAmount = .milliseconds(100)
 
     private let gate: ConnectionGate
+    private let placement: LoopPlacement?
     private var resumption: Scheduled<Void>?
 
-    package init(gate: ConnectionGate) { self.gate = gate }
+    package init(gate: ConnectionGate, placement: LoopPlacement? = nil) {
+        (self.gate, self.placement) = (gate, placement)
+    }
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let channel = unwrapInboundIn(data)
+        placement?.noteAccepted(channel)
         guard gate.admit(channel) else {
             channel.close(promise: nil)
             return
@@ -56,7 +60,8 @@ extension ConnectionGate {
         },
         connection: @escaping @Sendable (any Channel) -> EventLoopFuture<Output>
     ) async throws -> NIOAsyncChannel<Output, Never> {
-        try await ServerBootstrap(group: group)
+        let placement = LoopPlacement.of(group)
+        return try await ServerBootstrap(group: placement?.acceptingLoop ?? group, childGroup: group)
             .serverChannelOption(.backlog, value: Self.backlog)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             // Accepted sockets inherit these.
@@ -66,7 +71,7 @@ extension ConnectionGate {
             .serverChannelOption(Keepalive.option(TCP_KEEPCNT), value: Keepalive.probes)
             .serverChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(AcceptHandler(gate: self))
+                    try channel.pipeline.syncOperations.addHandler(AcceptHandler(gate: self, placement: placement))
                 }.flatMap { initializer(channel) }
             }
             // getaddrinfo refuses an IPv6 literal on a host whose only IPv6 address is loopback.

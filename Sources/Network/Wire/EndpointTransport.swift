@@ -27,7 +27,7 @@ public final class EndpointTransport: ClientTransport, @unchecked Sendable {
     private let endpoint: Address
     private let security: OutgoingSecurity
     private let routes: ClientRoutes?
-    private let loop = MultiThreadedEventLoopGroup.singleton.next()
+    private let loop: any EventLoop = EventLoops.nextInBackground().loop
     private let life = AsyncStream<Never>.makeStream()
     private var phase = Phase.idle
     private var attempts: UInt64 = 0

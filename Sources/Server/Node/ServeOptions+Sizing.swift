@@ -24,6 +24,11 @@ extension ServeOptions {
     /// The other cores are for the writer, the readers and compaction.
     package static func defaultEventLoops(cores: Int) -> Int { min(max(1, cores / 2), 8) }
 
+    /// Call it once the number of event loops is set, before the first listener starts.
+    package static func fillEventLoops(connectionsPerLoop: Int?) {
+        LoopPlacement.install(connectionsPerLoop: connectionsPerLoop)
+    }
+
     /// Sizes the node for an equal share of the machine or container. A controller stores little and takes less.
     package mutating func size(nodesPerHost: Int, cacheMebibytes: Int?, engineOptions: [String]) throws(EngineOption
         .Invalid)

@@ -14,8 +14,7 @@ struct HostTuningOptions: ParsableArguments {
     var memoryBudget: Int?
     @Option(help: ArgumentHelp("Override an engine setting; repeatable. Needs --engine.", valueName: "name=value"))
     var engineOption: [String] = []
-    @Option(help: "Threads that serve connections in each of the host's processes, 1 to 16 (default: by core count).")
-    var eventLoops: Int?
+    @OptionGroup var loops: EventLoopOptions
     @Option(
         help: "Limit per second for each replica's shard and snapshot transfers, such as 50MiB (default: none).",
         transform: Units.mebibytes)
@@ -43,10 +42,7 @@ struct HostTuningOptions: ParsableArguments {
     }
 
     var nodeFlags: [String] {
-        Self.flags([
-            "move-rate": moveRate, "event-loops": eventLoops,
-            "log-level": logLevel, "log-format": logFormat.rawValue,
-        ])
+        Self.flags(["move-rate": moveRate, "log-level": logLevel, "log-format": logFormat.rawValue]) + loops.arguments
     }
 
     var groupFlags: [String] {

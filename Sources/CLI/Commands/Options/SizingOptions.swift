@@ -13,17 +13,15 @@ struct SizingOptions: ParsableArguments {
         help: ArgumentHelp(
             "Override an engine setting; repeatable. See docs/operations/engines.md.", valueName: "name=value"))
     var engineOption: [String] = []
-    @Option(help: "Threads that serve a node's connections, 1 to 16 (default: half of its cores, at most 8).")
-    var eventLoops: Int?
+    @OptionGroup var loops: EventLoopOptions
 
     var arguments: [String] {
         (cacheSize.map { ["--cache-size=\($0)"] } ?? []) + engineOption.map { "--engine-option=\($0)" }
-            + (eventLoops.map { ["--event-loops=\($0)"] } ?? [])
+            + loops.arguments
     }
 
     func validate() throws {
         if let cacheSize { try require("--cache-size", cacheSize, in: EngineTuning.cacheMebibytesRange, "MiB") }
-        if let eventLoops { try require("--event-loops", eventLoops, in: 1...16) }
     }
 
     /// Checks the options for a group node.

@@ -20,7 +20,7 @@ extension StreamSpeaker {
     package func call(_ path: String, at endpoint: Address, security: OutgoingSecurity, routes: ClientRoutes? = nil)
         async
     {
-        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        let loop = EventLoops.next().loop
         let connecting = Dialer(target: endpoint, security: security, routes: routes, loop: loop).dial {
             $0.call(.request(path, at: endpoint, security), self)
             $0.leave()
