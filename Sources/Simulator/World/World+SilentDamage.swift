@@ -151,9 +151,10 @@ extension World {
             now > silentDamage.trustedAt + 500,
             groups[nodes[node].group].nodes.contains(where: hasDispute), let process = nodes[node].process
         else { return }
-        // A replica that needs a snapshot cannot run the check. The operator picks one only during the faults.
+        // A replica that needs a snapshot or a staged shard cannot run the check. It is picked only during the faults.
         let firstIndex = leader(of: nodes[node].group).flatMap { nodes[$0].shell?.driver.core.firstIndex } ?? 0
-        if isHealed, process.raft.shell.driver.core.lastPosition.index + 1 < firstIndex { return }
+        let driver = process.raft.shell.driver
+        if isHealed, driver.core.lastPosition.index + 1 < firstIndex || driver.waitsFor != nil { return }
         trustCopy(on: node)
     }
 
