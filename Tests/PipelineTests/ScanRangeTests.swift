@@ -61,6 +61,11 @@ import Testing
         }
     }
 
+    @Test func boundsMayBeLongerThanAnyKey() throws {
+        let (node, padding) = (try filledNode(), [UInt8](repeating: 0, count: 100_000))
+        #expect(try scan(node, [0, 1]) { ($0.start, $0.end) = (bytes("a") + padding, bytes("c") + padding) } == "bc")
+    }
+
     @Test func beforeVersion4AClusterScanReadsEachShard() throws {
         let node = try filledNode(.v3)
         #expect(try scan(node, [0, 1]) == "failedPrecondition")

@@ -31,6 +31,8 @@ extension GroupReader {
     package func scan(_ shards: [ShardID], start: [UInt8], end: [UInt8], limit: Int, keysOnly: Bool, bytesMax: Int)
         throws(EngineError) -> Result<ScanPage, KeyRefusal>
     {
+        // Every cursor copies the bounds. No key is this long, so their rest has no effect.
+        let (start, end) = (Array(start.prefix(Limits.keyBytesMax + 1)), Array(end.prefix(Limits.keyBytesMax + 1)))
         let (lower, upper) = (KeyRows.userKey(start), end.isEmpty ? [KeyRows.user + 1] : KeyRows.userKey(end))
         var merge = CursorMerge(reader: self, limit: limit, bytesMax: bytesMax, keysOnly: keysOnly)
         for shard in shards {
