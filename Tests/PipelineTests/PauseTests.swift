@@ -199,6 +199,27 @@ import Testing
             try other.run() == [] && other.run("EXISTS " + keys.joined(separator: " ")) == [waited > 0 ? "36" : "0"])
     }
 
+    @Test func aDeleteOfManySlotsThatAdvancesIsFinished() throws {
+        let keys = (0..<200).map { "k\($0)" }
+        for key in keys { try node.put(key, "v") }
+        client.send("DEL " + keys.joined(separator: " "))
+        client.close(after: 100)
+        for _ in 0..<6 {
+            node.advance(milliseconds: 60)
+            try node.step()
+        }
+        #expect(node.logged.count < 150, "the command outlasts the client's timeout of 250 ms")
+        #expect(try other.run() == [] && other.run("EXISTS " + keys.joined(separator: " ")) == ["0"])
+    }
+
+    @Test func aClientCanTimeOutDuringTheFetchOfAScript() throws {
+        client.scheduler.conversation.sharesCaches = true
+        client.send("EVALSHA \(String(repeating: "a", count: 40)) 0|SET z late")
+        client.close(after: 400)
+        node.advance(milliseconds: 1_000)
+        #expect(try other.run() == [] && client.fetched.count == 1 && other.run("EXISTS z") == ["0"])
+    }
+
     @Test(arguments: [(0, 2), (1_000, 1)]) func publicationsBehindASlowOneAreDropped(waited: Int, sent: Int) throws {
         client.send("PUBLISH news first")
         client.send("PUBLISH news late")

@@ -129,7 +129,8 @@ extension CommandScheduler {
 
     /// The timeout in nanoseconds after which the client has probably closed, or `nil` if it has not waited.
     private func clientTimeout(silentMilliseconds: UInt64, now: UInt64) -> UInt64? {
-        guard replies.first?.isMuted != true else { return nil }
+        // The fetch for a cache miss is muted too, but its client waits for the command behind it.
+        if let first = replies.first, first.isMuted, first.command != nil { return nil }
         let range = Self.timeoutMilliseconds
         if !hasClosedPromptly { return min(max(silentMilliseconds, range.lowerBound), range.upperBound) * 1_000_000 }
         // A client that shares its connection keeps sending while an earlier command times out. So does a bulk load.

@@ -133,24 +133,31 @@ extension CommandScheduler {
     func scatter(_ parts: [Conversation.Part], number: Int) {
         guard let mailbox else { return }
         charge(parts.reduce(0) { $0 + $1.transaction.payloadBytes }, to: number)
-        let (pipeline, caller, start) = (pipeline, caller, startedAt)
+        let (pipeline, caller) = (pipeline, caller)
         let state = Mutex(Scatter(parts))
-        @Sendable func perform(_ step: Scatter.Step) {
+        /// - Parameter start: of the previous wave.
+        @Sendable func perform(_ step: Scatter.Step, after start: UInt64) {
             switch step {
             case .wait: break
             case .done(let result): mailbox.add(.scattered(number: number, result))
             case .ask(let wave) where mailbox.budget.isFull && parts[wave.lowerBound].transaction.isRead:
-                perform(.done(.failure(.unreadResponses)))
-            case .ask(let wave) where caller.hasGivenUp(onCommandFrom: start, now: pipeline.host.nanoseconds):
-                for index in wave { perform(state.withLock { $0.heard(.failure(.dropped), of: index) }) }
+                perform(.done(.failure(.unreadResponses)), after: start)
             case .ask(let wave):
+                let now = pipeline.host.nanoseconds
+                let isLate = caller.hasGivenUp(onCommandFrom: start, now: now)
                 for index in wave {
-                    pipeline.execute(CommandBatch(parts[index].transaction), for: caller, forwards: true) { result in
-                        perform(state.withLock { $0.heard(result, of: index) })
+                    let done: @Sendable (Result<CommandOutcome, KvError>) -> Void = { result in
+                        perform(state.withLock { $0.heard(result, of: index) }, after: now)
+                    }
+                    if isLate, !parts[index].transaction.isRead {
+                        done(.failure(.dropped))
+                    } else {
+                        pipeline.execute(
+                            CommandBatch(parts[index].transaction), for: caller, forwards: true, done: done)
                     }
                 }
             }
         }
-        perform(state.withLock { $0.next() })
+        perform(state.withLock { $0.next() }, after: startedAt)
     }
 }
