@@ -202,12 +202,12 @@ def compare(theirs, ours, seed, steps):
 
 
 @contextlib.contextmanager
-def standalone_redis(directory, *options):
+def standalone_redis(directory, *options, program="redis-server"):
     (port,) = free_ports(1)
-    words = ["redis-server", "--port", str(port), "--bind", "127.0.0.1", "--save", "", "--dir", directory, *options]
+    words = [program, "--port", str(port), "--bind", "127.0.0.1", "--save", "", "--dir", directory, *options]
     with subprocess.Popen(words, stdout=subprocess.DEVNULL, env={**os.environ, "LC_ALL": "C"}) as server:
         try:
-            wait_for("redis-server", lambda: can_connect(port))
+            wait_for(program, lambda: can_connect(port))
             yield port
         finally:
             server.kill()
