@@ -104,7 +104,7 @@ final class TestConnection: ConnectionDelegate, ReplyBudget, @unchecked Sendable
         timer = milliseconds.map { ($0, fire) }
     }
     func setSubscribed(_ isSubscribed: Bool, to topic: Topic, _ mailbox: Mailbox) {}
-    func stateChanged(commands: Int) {}
+    func stateChanged(commands: Int, onlyLastCommand: Bool) {}
     func audit(_ event: Conversation.AuditEvent) {}
     func add(_ bytes: Int) { chargedBytes += bytes }
     func remove(_ bytes: Int) { chargedBytes -= bytes }

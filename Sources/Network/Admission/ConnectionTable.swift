@@ -50,17 +50,17 @@ public struct ConnectionTable: Sendable {
 
     /// A request has come, or a stream has been opened.
     public mutating func begin(_ number: Number) {
-        rows[number]?.uses += 1
-        rows[number]?.hasAsked = true
+        guard let index = rows.index(forKey: number) else { return }
+        rows.values[index].uses += 1
+        rows.values[index].hasAsked = true
     }
 
     /// It is answered, or closed.
     public mutating func end(_ number: Number) {
-        guard var row = rows[number] else { return }
+        guard let index = rows.index(forKey: number) else { return }
         turn += 1
-        row.uses = max(0, row.uses - 1)
-        row.usedAt = turn
-        rows[number] = row
+        rows.values[index].uses = max(0, rows.values[index].uses - 1)
+        rows.values[index].usedAt = turn
     }
 
     /// Harmless if it is not in the table.

@@ -19,8 +19,13 @@ package struct CommandInput {
     package private(set) var backlogBytes: Int = 0
 
     package var heldBytes: Int {
-        gets.reduce(backlogBytes + decoder.heldBytes) { $0 + $1.count } + (deferred?.reduce(0) { $0 + $1.count } ?? 0)
+        let undecoded = backlogBytes + decoder.heldBytes
+        guard !gets.isEmpty || deferred != nil else { return undecoded }
+        return gets.reduce(undecoded) { $0 + $1.count } + (deferred?.reduce(0) { $0 + $1.count } ?? 0)
     }
+    /// `nextCommand` would find no bytes, and release no buffer.
+    var isEmpty: Bool { gets.isEmpty && deferred == nil && backlogBytes + decoder.heldBytes == 0 && !hasLargeBuffer }
+    private var hasLargeBuffer: Bool { decoder.capacity > CommandDecoder.lineBytesMax }
     var isDecoderFull: Bool { decoder.heldBytes > Self.chunkBytes }
     package var needsAnotherTurn: Bool { chunksLeft == 0 && !backlog.isEmpty }
 

@@ -1,3 +1,4 @@
+internal import Bytes
 internal import FlotillaAuth
 internal import FlotillaDataModel
 internal import FlotillaRESP
@@ -8,8 +9,14 @@ internal import Synchronization
 extension CommandScheduler {
     /// Empties the mailbox. Returns the reason if a subscriber must be disconnected.
     package func receive() -> String? {
+        var items = exchange(&spareItems, with: [])
+        mailbox?.take(into: &items)
+        defer {
+            items.recycle(bytesMax: 1 << 10)
+            spareItems = items
+        }
         var closeReason: String?
-        for item in mailbox?.take() ?? [] {
+        for item in items {
             switch item {
             case .result(let index, let result, let bytes):
                 // The charge ends when the oldest pending reply is written, together with the rest of its round.
@@ -36,7 +43,7 @@ extension CommandScheduler {
                 conversation.login.update(pipeline.host.authorizer)
                 replies.finish(number, conversation.finishLogin(result))
                 (replies[number].version, caller.principal) = (conversation.version, conversation.login.principal)
-                delegate?.stateChanged(commands: 0)
+                delegate?.stateChanged(commands: 0, onlyLastCommand: false)
             case .message(let publication, let topic, let bytes):
                 pushes.charged += bytes
                 if !push(publication, for: topic) { closeReason = "its permission was revoked" }

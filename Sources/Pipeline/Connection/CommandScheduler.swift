@@ -30,6 +30,8 @@ package final class CommandScheduler {
     let isProxy: Bool
     /// `nil` unless the connection is open or draining. It keeps the I/O layer alive.
     package internal(set) var mailbox: Mailbox?
+    /// Empty. `receive` reuses its capacity.
+    var spareItems: [Mailbox.Item] = []
     var queue: CommandQueue
     var publications: PublicationQueue = PublicationQueue()
     /// The `LargeReply.bytes` of the current round so far.
@@ -75,6 +77,12 @@ package final class CommandScheduler {
     /// It only waits for the rest of a large command.
     package var awaitsInput: Bool { replies.count == 0 && parked == nil && input.isDecoderFull }
 
+    /// Every command has its reply, so `startCommands` has nothing to decide.
+    private var isIdle: Bool {
+        replies.running == 0 && input.isEmpty && parked == nil && presence == .open && !pause.isHolding
+            && !pause.isOverdue
+    }
+
     /// It may receive its own messages, which must precede any later change of its subscriptions.
     private var isSubscriber: Bool { !conversation.subscriptions.isEmpty }
 
@@ -87,19 +95,21 @@ package final class CommandScheduler {
 
     /// Starts commands until one has to wait. Key commands then wait for `startRound`.
     package func startCommands() {
+        guard !isIdle else { return }
         decodedAt = pipeline.host.nanoseconds
         guard !holdsCommands(now: decodedAt) else { return }
         conversation.login.update(pipeline.host.authorizer)
-        var count = 0
+        var (count, onlyKeys) = (0, true)
         while !isEnding, !isFull, let (turn, isMuted) = parked.take() ?? decode() {
             startsRead = turn.onlyReads
+            if case .take = turn, conversation.lastCommand != "exec" {} else { onlyKeys = false }
             guard start(turn, isMuted) else {
                 parked = (turn, isMuted)
                 break
             }
             (words, count) = ([], count + (input.deferred == nil ? 1 : 0))
         }
-        if count > 0 { delegate?.stateChanged(commands: count) }
+        if count > 0 { delegate?.stateChanged(commands: count, onlyLastCommand: onlyKeys) }
         startPublishing()
     }
 

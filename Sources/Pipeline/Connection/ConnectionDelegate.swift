@@ -23,7 +23,9 @@ package protocol ConnectionDelegate: AnyObject {
     /// Replaces the connection's timer. `nil` cancels it.
     func setTimer(milliseconds: UInt64?, _ fire: @escaping @Sendable () -> Void)
     /// Follows a login, and every run of started commands.
-    func stateChanged(commands: Int)
+    ///
+    /// - Parameter onlyLastCommand: they were key commands, which change no setting of the connection.
+    func stateChanged(commands: Int, onlyLastCommand: Bool)
     func audit(_ event: Conversation.AuditEvent)
 }
 

@@ -88,7 +88,8 @@ package final class Mailbox: ResponseSink {
         if isFirst { wake() }
     }
 
-    func take() -> [Item] { items.withLock { exchange(&$0, with: []) } }
+    /// Requires an empty array, whose capacity the mailbox keeps.
+    func take(into taken: inout [Item]) { items.withLock { if !$0.isEmpty { swap(&$0, &taken) } } }
 }
 
 extension KvResponse.Result {

@@ -40,14 +40,17 @@ extension RequestPipeline {
     private func forwardMergeQueue() {
         var batches: [[Request]] = []
         var open: [MergeKey: Int] = [:]
+        // Most commands belong to the batch of their predecessor, which saves hashing.
+        var last: (key: MergeKey, index: Int)?
         for request in mergeQueue.withLock({ exchange(&$0, with: []) }) {
             let key = MergeKey(
                 shard: request.shard, principal: request.caller.principal, isRead: request.isRead,
                 addsData: request.single?.traits.contains(.addsData) == true, isClientPop: request.isClientPop)
-            if let index = open[key], batches[index].count < Self.mergedCountMax {
+            if let index = last?.key == key ? last?.index : open[key], batches[index].count < Self.mergedCountMax {
                 batches[index].append(request)
+                last = (key, index)
             } else {
-                open[key] = batches.count
+                (open[key], last) = (batches.count, (key, batches.count))
                 batches.append([request])
             }
         }

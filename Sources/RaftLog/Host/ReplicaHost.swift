@@ -368,6 +368,10 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
         return status
     }
 
+    /// Parts of `status` that requests and messages need, without a copy of the rest.
+    package var isLeader: Bool { published.withLock { $0.role == .leader } }
+    package var membership: Membership { published.withLock { $0.membership } }
+
     /// Proposals that have no answer yet.
     public var pendingProposals: Int {
         waiters.withLock { table in

@@ -502,7 +502,7 @@ final class Node<Machine: StateMachine>: Sendable {
     func receive(_ messages: [Message], from address: String) {
         guard let host else { return }
         if let first = messages.first {
-            let members = host.status.membership
+            let members = host.membership
             let known = members[first.from]
             // An earlier life of a member that was replaced says nothing of where the member is.
             if known == nil || known?.incarnation == first.fromIncarnation {

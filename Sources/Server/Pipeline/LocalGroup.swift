@@ -33,7 +33,7 @@ final class LocalGroup: GroupReplica {
 
     var map: ShardMap? { routes.map }
     var address: String { node.options.address }
-    var isLeader: Bool { node.host?.status.role == .leader }
+    var isLeader: Bool { node.host?.isLeader == true }
     var time: GroupTime? { node.host?.time }
     var knownVersion: ClusterVersion { node.knownVersion }
     var activeVersion: ClusterVersion { (try? node.activeVersion()) ?? knownVersion }

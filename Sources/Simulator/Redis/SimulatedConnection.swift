@@ -78,6 +78,6 @@ final class SimulatedConnection: ConnectionDelegate, @unchecked Sendable {
     }
 
     func setSubscribed(_ isSubscribed: Bool, to topic: Topic, _ mailbox: Mailbox) {}
-    func stateChanged(commands: Int) {}
+    func stateChanged(commands: Int, onlyLastCommand: Bool) {}
     func audit(_ event: Conversation.AuditEvent) {}
 }

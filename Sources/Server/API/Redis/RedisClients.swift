@@ -26,9 +26,8 @@ final class RedisClients: Sendable {
         var user: String = RedisLogin.defaultUser
         let close: @Sendable () -> Void
 
-        mutating func note(_ conversation: Conversation, at now: UInt64) {
-            (heardAt, command, version) = (now, conversation.lastCommand, conversation.version)
-            isSubscriber = !conversation.subscriptions.isEmpty
+        mutating func note(_ conversation: Conversation) {
+            (version, isSubscriber) = (conversation.version, !conversation.subscriptions.isEmpty)
             (subscriptions, queued) = (conversation.subscriptions.counts, conversation.queued)
             isReadOnly = conversation.allowsFollowerReads
             (name, library) = (conversation.name, conversation.library)
@@ -36,16 +35,35 @@ final class RedisClients: Sendable {
         }
     }
 
+    /// A connection updates its own record, without the lock of all.
+    final class Record: Sendable {
+        let state: Mutex<Client>
+
+        var client: Client { state.withLock { $0 } }
+
+        init(_ channel: any Channel) {
+            func name(_ address: SocketAddress?) -> String {
+                let host = address?.ipAddress ?? ""
+                return (host.contains(":") ? "[\(host)]" : host) + ":\(address?.port ?? 0)"
+            }
+            let (address, local, now) = (name(channel.remoteAddress), name(channel.localAddress), HostClock.monotonic())
+            state = Mutex(
+                Client(address: address, localAddress: local, since: now, heardAt: now) { channel.close(promise: nil) })
+        }
+    }
+
     private struct State {
         /// A random start keeps the IDs of all processes apart, across restarts too, without any coordination. They stay
         /// below 2⁵³, which JavaScript and Lua can represent.
         var last: Int64 = .random(in: 0..<1 << 52)
-        var clients: [Int64: Client] = [:]
+        var clients: [Int64: Record] = [:]
     }
 
     private let state = Mutex(State())
 
     var count: Int { state.withLock { $0.clients.count } }
+
+    private var all: [Int64: Client] { state.withLock { $0.clients }.mapValues(\.client) }
 
     /// The id of a connection that is about to begin.
     func number() -> Int64 {
@@ -55,30 +73,17 @@ final class RedisClients: Sendable {
         }
     }
 
-    func open(_ id: Int64, _ address: String, at local: String, close: @escaping @Sendable () -> Void) {
-        let now = HostClock.monotonic()
-        let client = Client(address: address, localAddress: local, since: now, heardAt: now, close: close)
-        state.withLock { $0.clients[id] = client }
-    }
-
-    func heard(_ conversation: Conversation) {
-        let now = HostClock.monotonic()
-        state.withLock { state in
-            state.clients[conversation.id]?.note(conversation, at: now)
-        }
-    }
-
-    func update(_ activity: Activity, of id: Int64) { state.withLock { $0.clients[id]?.activity = activity } }
+    func open(_ id: Int64, _ record: Record) { state.withLock { $0.clients[id] = record } }
 
     func describe(_ id: Int64) -> (address: String, name: [UInt8]) {
-        state.withLock { $0.clients[id].map { ($0.address, $0.name) } } ?? ("", [])
+        state.withLock { $0.clients[id] }?.state.withLock { ($0.address, $0.name) } ?? ("", [])
     }
 
-    func close(_ id: Int64) { state.withLock { $0.clients[id] }?.close() }
+    func close(_ id: Int64) { state.withLock { $0.clients[id] }?.client.close() }
 
     /// Closes the connections of subscribers and blocked clients.
     func closeWaiting() {
-        for client in state.withLock({ $0.clients }).values where client.isSubscriber || client.activity.isBlocked {
+        for client in all.values where client.isSubscriber || client.activity.isBlocked {
             client.close()
         }
     }
@@ -91,7 +96,7 @@ final class RedisClients: Sendable {
     ///   - asker: stays open, because it must get its reply first.
     ///   - bytesMax: cuts the list. Unnamed connections are left out first.
     func execute(_ query: ClientQuery, asker: Int64? = nil, bytesMax: Int = .max) -> [Int64: String] {
-        let selected = state.withLock { $0.clients }.filter { id, client in
+        let selected = all.filter { id, client in
             query.ids?.contains(id) != false && id != query.exceptID && query.isSubscriber != !client.isSubscriber
                 && (query.user == nil || query.user == client.user)
                 && (query.address == nil || query.address == client.address)

@@ -4,6 +4,8 @@ internal import FlotillaRESP
 internal import FlotillaTelemetry
 internal import Keyspace
 internal import NIOCore
+internal import RaftHost
+internal import Synchronization
 
 extension RedisConnection: ConnectionDelegate {
     func perform(_ task: NodeTask, number: Int, _ mailbox: Mailbox) -> RESPValue? {
@@ -18,7 +20,7 @@ extension RedisConnection: ConnectionDelegate {
         switch task {
         case .query(let question):
             // The commands of this turn are not recorded yet.
-            if case .clients = question { stateChanged(commands: 0) }
+            if case .clients = question { stateChanged(commands: 0, onlyLastCommand: false) }
             return handler.immediateReply(to: question) ?? later { await handler.reply(to: question) }
         case .complete(let reply, let questions, let messages):
             return later { await handler.complete(reply, questions, messages) }
@@ -60,9 +62,13 @@ extension RedisConnection: ConnectionDelegate {
         blockingTimer = milliseconds.map { channel.eventLoop.scheduleTask(in: .milliseconds(Int64($0)), fire) }
     }
 
-    func stateChanged(commands: Int) {
+    func stateChanged(commands: Int, onlyLastCommand: Bool) {
         service.meters.commands.add(UInt64(commands))
-        service.meters.clients.heard(scheduler.conversation)
+        let (now, command) = (HostClock.monotonic(), scheduler.conversation.lastCommand)
+        record.state.withLock { client in
+            (client.heardAt, client.command) = (now, command)
+            if !onlyLastCommand { client.note(scheduler.conversation) }
+        }
     }
 
     /// Logs the last command's name. Its arguments may hold secrets.

@@ -1,3 +1,4 @@
+internal import Bytes
 internal import FlotillaAdmission
 internal import FlotillaAuth
 internal import FlotillaPipeline
@@ -8,15 +9,19 @@ internal import Keyspace
 internal import Logging
 internal import NIOCore
 internal import RaftHost
+internal import Synchronization
 
 /// The channel handler of one Redis client. It passes bytes and events to a `CommandScheduler`, and writes its replies.
-final class RedisConnection: ChannelDuplexHandler {
+/// Only its event loop may use it.
+final class RedisConnection: ChannelDuplexHandler, @unchecked Sendable {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
     /// Marks a Redis connection among memory holders. Those of gRPC count from 1, and those of HTTP have the highest bit.
     private static let holderFlag: MemoryAccount.Holder = 1 << 62
+    /// More input or output does not wait for the `ConnectionBatch`, so that it is charged or sent at once.
+    private static let batchedBytesMax: Int = 8 << 10
 
     static func evict(_ holder: MemoryAccount.Holder, of clients: RedisClients) {
         if holder >> 62 == 1 { clients.close(Int64(holder & ~holderFlag)) }
@@ -26,6 +31,7 @@ final class RedisConnection: ChannelDuplexHandler {
     let channel: any Channel
     let id: Int64
     let address: String
+    let record: RedisClients.Record
     let scheduler: CommandScheduler
     let budget: AnswerLoad
     /// `nil` until the first bytes arrive.
@@ -33,9 +39,12 @@ final class RedisConnection: ChannelDuplexHandler {
     var blockingTimer: Scheduled<Void>?
     private let flow: FlowControl
     private let gate: ConnectionGate
+    private let batch: ConnectionBatch
+    /// `nil` unless the connection is open.
+    private var context: ChannelHandlerContext?
     private var gateNumber: ConnectionTable.Number?
     private var loginDeadline: Scheduled<Void>?
-    private var (isOpen, isWorking): (Bool, Bool) = (false, false)
+    private var (isDue, hasNewInput, isWorking, needsFlush): (Bool, Bool, Bool, Bool) = (false, false, false, false)
     /// The node has closed the connection, so its remaining input is discarded.
     private var isEvicted: Bool = false
     private var hasBlocked: Bool = false
@@ -47,6 +56,7 @@ final class RedisConnection: ChannelDuplexHandler {
     init(_ service: RedisService, _ gate: ConnectionGate, _ channel: any Channel) {
         (self.service, self.gate, self.channel) = (service, gate, channel)
         (id, address) = (service.meters.clients.number(), channel.remoteAddress?.ipAddress ?? "")
+        (batch, record) = (.of(channel.eventLoop), RedisClients.Record(channel))
         var conversation = Conversation(
             id: id, password: service.password, isProxied: service.isProxy, isStandalone: service.isStandalone)
         conversation.isReplica = { service.isReplica }
@@ -59,21 +69,14 @@ final class RedisConnection: ChannelDuplexHandler {
     }
 
     func channelActive(context: ChannelHandlerContext) {
-        func name(_ address: SocketAddress?) -> String {
-            let host = address?.ipAddress ?? ""
-            return (host.contains(":") ? "[\(host)]" : host) + ":\(address?.port ?? 0)"
+        let loop = context.eventLoop
+        service.meters.clients.open(id, record)
+        scheduler.open(budget) { [self] in
+            if loop.inEventLoop { workSoon() } else { loop.execute { self.workSoon() } }
         }
-        let (channel, loop) = (channel, context.eventLoop)
-        service.meters.clients.open(id, name(channel.remoteAddress), at: name(channel.localAddress)) {
-            channel.close(promise: nil)
-        }
-        let (bound, boundContext) = (NIOLoopBound(self, eventLoop: loop), NIOLoopBound(context, eventLoop: loop))
-        scheduler.open(budget) {
-            loop.execute { bound.value.receive(boundContext.value) }
-        }
-        flow.resume = { self.work(context) }
+        flow.resume = workSoon
         PauseDetector.process.noteAccepted(channel)
-        (isOpen, gateNumber) = (true, gate.number(of: channel))
+        (self.context, gateNumber) = (context, gate.number(of: channel))
         if service.backend.options.requiresTLS {
             loginDeadline = loop.assumeIsolated().scheduleTask(in: .seconds(AuthLimits.loginSeconds), requireLogin)
         }
@@ -82,22 +85,28 @@ final class RedisConnection: ChannelDuplexHandler {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        isOpen = false
+        self.context = nil
         service.meters.clients.end(id)
         if !isEvicted { scheduler.closeInput(silentMilliseconds: inputAgeMilliseconds) }
         scheduler.close(discardingInput: isEvicted)
         flow.stop()
         loginDeadline.take()?.cancel()
-        receive(context)
+        flow.drain()
         context.fireChannelInactive()
     }
 
+    /// A reply that was written may hold a popped element, so it must not stay in the channel.
     func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
         isEvicted = true
+        flush()
         context.close(mode: mode, promise: promise)
     }
 
-    func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        startNewInput()
+        flush()
+        context.close(promise: nil)
+    }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !scheduler.isEnding else { return }
@@ -107,25 +116,28 @@ final class RedisConnection: ChannelDuplexHandler {
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
-        work(context)
-        context.fireChannelReadComplete()
+        hasNewInput = true
+        workSoon()
+        if scheduler.input.heldBytes > Self.batchedBytesMax { work() }
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case .inputClosed? = event as? ChannelEvent {
+            startNewInput()
             // The kernel counts a TLS close alert as data.
             scheduler.closeInput(
                 silentMilliseconds: identity == .plaintext ? channel.silentMilliseconds : inputAgeMilliseconds)
-            work(context)
+            workSoon()
         } else if event is ChannelShouldQuiesceEvent {
+            startNewInput()
             scheduler.stop()
-            work(context)
+            workSoon()
         }
         context.fireUserInboundEventTriggered(event)
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
-        if channel.isWritable { work(context) }
+        if channel.isWritable, !isWorking { workSoon() }
         context.fireChannelWritabilityChanged()
     }
 
@@ -146,29 +158,38 @@ final class RedisConnection: ChannelDuplexHandler {
         if !scheduler.conversation.isKnown { channel.close(promise: nil) }
     }
 
-    private func receive(_ context: ChannelHandlerContext) {
+    private func workSoon() { if !exchange(&isDue, with: true) { batch.add(self) } }
+
+    /// The connection's turn in its `ConnectionBatch`.
+    func takeTurn() {
+        isDue = false
         guard isOpen else { return flow.drain() }
-        guard let reason = scheduler.receive() else { return work(context) }
+        guard let reason = scheduler.receive() else { return work() }
         service.backend.log.warning("closing Redis subscriber \(id) at \(address), because \(reason)")
         channel.close(promise: nil)
     }
 
-    private func work(_ context: ChannelHandlerContext) {
-        // A write can report a change of writability before it returns.
-        guard isOpen, !exchange(&isWorking, with: true) else { return }
+    /// Commands start before an event that arrived after them. Results wait, since the event may end their delivery.
+    private func startNewInput() { if hasNewInput { work() } }
+
+    /// Requires that the connection is in the batch, which flushes its replies.
+    private func work() {
+        // A flush can report an error before it returns.
+        guard let context, !exchange(&isWorking, with: true) else { return }
+        hasNewInput = false
         defer { isWorking = false }
         scheduler.input.beginTurn()
         var wasFull: Bool
         repeat {
             if channel.isWritable { scheduler.startCommands() }
             wasFull = !flow.acceptsCommands
-            repeat { write(context) } while isOpen && channel.isWritable && scheduler.hasReply
+            while isOpen, write(context), channel.isWritable {}
+            flow.closeIfFinished()
         } while isOpen && wasFull && flow.acceptsCommands
         guard isOpen else { return }
         // Admission compares this connection with others by the bytes that each holds.
         flow.update()
         if channel.isWritable { scheduler.startRound() }
-        reportActivity()
         if scheduler.isWaitingForElement, !exchange(&hasBlocked, with: true) { channel.limitUnacknowledgedTime() }
         if isInUse == (scheduler.replies.count == 0 && scheduler.conversation.subscriptions.isEmpty), let gateNumber {
             isInUse.toggle()
@@ -176,31 +197,53 @@ final class RedisConnection: ChannelDuplexHandler {
         }
     }
 
+    func flush() {
+        if exchange(&needsFlush, with: false) { context?.flush() }
+        reportActivity()
+    }
+
+    private var isOpen: Bool { context != nil }
+
     /// It rarely changes from turn to turn, so most turns take no lock.
     private func reportActivity() {
         guard case let activity = flow.activity, exchange(&reportedActivity, with: activity) != activity else { return }
-        service.meters.clients.update(activity, of: id)
+        record.state.withLock { $0.activity = activity }
     }
 
-    private func write(_ context: ChannelHandlerContext) {
-        let (bytes, charged) = encodeReplies()
-        defer { flow.closeIfFinished() }
-        guard !bytes.isEmpty else { return budget.remove(charged) }
-        // Small replies and key lists were not charged when they were produced.
-        let count = bytes.count
-        let total = flow.beginWrite(count) < FlowControl.freeBytes ? charged : max(charged, count)
-        budget.add(total - charged)
-        let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
-        context.writeAndFlush(wrapOutboundOut(channel.allocator.buffer(bytes: bytes))).whenComplete { [budget] _ in
-            budget.remove(total)
-            bound.value.flow.endWrite(count)
-            if !bound.value.isWorking { bound.value.reportActivity() }
+    /// Returns whether further replies are ready.
+    private func write(_ context: ChannelHandlerContext) -> Bool {
+        guard scheduler.hasReply || !scheduler.pushes.encoded.isEmpty || scheduler.pushes.charged > 0 else {
+            return false
         }
+        var bytes = exchange(&batch.scratch, with: [])
+        let charged = encodeReplies(to: &bytes)
+        let (count, buffer) = (bytes.count, bytes.isEmpty ? nil : channel.allocator.buffer(bytes: bytes))
+        bytes.recycle()
+        batch.scratch = bytes
+        guard let buffer else {
+            budget.remove(charged)
+            return scheduler.hasReply
+        }
+        // Small replies and key lists were not charged when they were produced.
+        let unflushed = flow.beginWrite(count)
+        let total = unflushed < FlowControl.freeBytes ? charged : max(charged, count)
+        budget.add(total - charged)
+        context.write(wrapOutboundOut(buffer)).whenComplete { [self] _ in
+            budget.remove(total)
+            flow.endWrite(count)
+            reportActivity()
+        }
+        needsFlush = true
+        if unflushed > Self.batchedBytesMax { flush() }
+        return scheduler.hasReply
     }
 
     /// Also records latencies. Equal commands that arrived together take one lock.
-    private func encodeReplies() -> (bytes: [UInt8], charged: Int) {
-        var (bytes, charged) = exchange(&scheduler.pushes, with: ([], 0))
+    ///
+    /// - Returns: the replies' charge in the budget.
+    private func encodeReplies(to bytes: inout [UInt8]) -> Int {
+        var (pushes, charged) = exchange(&scheduler.pushes, with: ([], 0))
+        if !pushes.isEmpty { swap(&bytes, &pushes) }
         var run: (first: PendingReply?, count: Int) = (nil, 0)
         func recordRun() {
             guard let (name, words, start) = run.first?.command else { return }
@@ -210,9 +253,6 @@ final class RedisConnection: ChannelDuplexHandler {
         while let pending = scheduler.nextReply(isWritable: channel.isWritable && bytes.count < FlowControl.freeBytes),
             let reply = pending.reply
         {
-            if bytes.isEmpty {
-                bytes.reserveCapacity(min(reply.payloadBytes * (scheduler.replies.count + 1), FlowControl.freeBytes))
-            }
             if pending.command?.start != run.first?.command?.start || pending.command?.name != run.first?.command?.name
             {
                 recordRun()
@@ -230,6 +270,6 @@ final class RedisConnection: ChannelDuplexHandler {
             flow.awaitProbe(after: .microseconds(200))
         }
         recordRun()
-        return (bytes, charged)
+        return charged
     }
 }
