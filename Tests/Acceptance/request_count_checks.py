@@ -26,8 +26,8 @@ VALUE: bytes = b"v" * 256
 KINDS: tuple[str, ...] = ("read", "entry", "allocation")
 # Per request, in the order of KINDS. The gateway and the replica count together. Allocations have a margin of 20%.
 BOUNDS: dict[str, tuple[float, float, float]] = {
-    "SET": (0.25, 0.1, 42),
-    "GET": (1.25, 0.1, 35),
+    "SET": (0.25, 0.1, 38),
+    "GET": (1.25, 0.1, 27),
     "put": (0.25, 1.1, 70),
     "get": (1.25, 0.1, 70),
 }

@@ -9,14 +9,18 @@ public enum CacheMiss: Sendable, Equatable {
     package static let scriptsMax: Int = 256
 }
 
+extension CacheMiss {
+    /// Most commands fail this test, which is much cheaper than `Conversation.cacheMiss`.
+    package static func isPossible(for words: [[UInt8]]) -> Bool {
+        guard words[0].count > 3, case let initial = words[0][0] | 0x20 else { return false }
+        return initial == UInt8(ascii: "e") || initial == UInt8(ascii: "s") && words[0][1] | 0x20 == UInt8(ascii: "c")
+    }
+}
+
 extension Conversation {
     /// Call it before `hear`, and fetch the state in between.
     package func cacheMiss(of words: [[UInt8]]) -> CacheMiss? {
-        // Most commands fail these cheap tests.
-        guard sharesCaches, words.count > 1, words[0].count > 3, case let initial = words[0][0] | 0x20,
-            initial == UInt8(ascii: "e") || initial == UInt8(ascii: "s") && words[0][1] | 0x20 == UInt8(ascii: "c"),
-            isKnown
-        else { return nil }
+        guard sharesCaches, words.count > 1, isKnown else { return nil }
         switch words[0].lowercasedText {
         case "evalsha", "evalsha_ro": return missingScripts(words[1...1])
         case "script" where words[1].lowercasedText == "exists": return missingScripts(words[2...])

@@ -121,7 +121,10 @@ public struct Conversation: Sendable {
     public private(set) var library: (name: [UInt8], version: [UInt8]) = ([], [])
     public private(set) var lastCommand = ""
     private var transaction: QueuedTransaction?
-    private var guards: [KeyGuard] = []
+    private var guards: [KeyGuard] = [] {
+        didSet { if guards.isEmpty { guardBytes = 0 } }
+    }
+    private var guardBytes: Int = 0
     private var replies = ConnectionTurn.Replies.on
     /// This command says itself whether it is answered.
     private var decidesReplies = false
@@ -172,10 +175,7 @@ public struct Conversation: Sendable {
     package var queued: (commands: Int, bytes: Int)? { transaction.map { ($0.commands.count, $0.bytes) } }
 
     /// Of what it keeps until a transaction is carried out.
-    public var heldBytes: Int {
-        (transaction?.bytes ?? 0) + subscriptions.heldBytes
-            + (guards.isEmpty ? 0 : Transaction([], guards: guards).payloadBytes)
-    }
+    public var heldBytes: Int { (transaction?.bytes ?? 0) + subscriptions.heldBytes + guardBytes }
 
     /// - Parameter words: the command's name and arguments; at least the name.
     /// - Returns: what becomes of it, and whether its client wants no answer.
@@ -545,6 +545,7 @@ public struct Conversation: Sendable {
             }
             guards.append(KeyGuard(step.key, expected, absentSince: answer == .absent ? outcome.readVersion : 0))
         }
+        if !guards.isEmpty { guardBytes = Transaction([], guards: guards).payloadBytes }
         return heldBytes <= Self.queueBytesMax && guards.count <= Self.guardsMax ? .ok : watchNothing()
     }
 

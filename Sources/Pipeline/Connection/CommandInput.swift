@@ -7,7 +7,7 @@ package struct CommandInput {
     /// Chunks decoded before other connections get the event loop.
     private static let chunksPerTurn: Int = 4
     /// The length of a run of `GET`s that is decoded at once.
-    private static let getsTogether: ClosedRange<Int> = 4...256
+    private static let getsTogether: ClosedRange<Int> = 1...256
 
     private var decoder: CommandDecoder = CommandDecoder()
     /// Keys of decoded `GET`s. They precede the decoder's remaining input.
