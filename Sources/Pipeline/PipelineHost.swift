@@ -24,8 +24,8 @@ package protocol PipelineHost: AnyObject, Sendable {
     /// Runs a computation on so many bytes apart from Raft and the event loop.
     func offload(bytes: Int, _ body: @escaping @Sendable () -> Void)
     func after(milliseconds: UInt64, _ body: @escaping @Sendable () -> Void)
-    /// Runs `body` once the current event loop has read from all its ready connections.
-    func afterTurn(_ body: @escaping @Sendable () -> Void)
+    /// Runs `body` once the current event loop has read from all its ready connections, and `delay` nanoseconds have passed.
+    func afterTurn(delay: UInt64, _ body: @escaping @Sendable () -> Void)
     /// Reports that popped elements could not be requeued.
     func reportLoss(from key: [UInt8], because reason: String)
 }

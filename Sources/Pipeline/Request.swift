@@ -57,6 +57,8 @@ package final class Request: @unchecked Sendable {
     @exclusivity(unchecked) var isClientPop: Bool = false
     /// It is its Redis connection's only request in flight, and its client never sees a key version.
     @exclusivity(unchecked) var mayMerge: Bool = false
+    /// When its Redis connection got the previous result, in the units of `start`.
+    @exclusivity(unchecked) var previousResultAt: UInt64?
     /// How `OpenWork` counts it until its response.
     @exclusivity(unchecked) var kind: OpenWork.Kind = .request
     /// Its share of the `SpaceLedger`, until its result.

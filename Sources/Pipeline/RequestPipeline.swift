@@ -49,8 +49,8 @@ package final class RequestPipeline: Sendable {
     let largeResults: AnswerGate = AnswerGate()
     /// The same for forwarded writes. Each group has its own, so that an outage delays no other group.
     let forwardedLargeResults: Mutex<[GroupID: AnswerGate]> = Mutex([:])
-    /// The commands to forward at the end of the event loop's turn, at most one per connection.
-    let mergeQueue: Mutex<[Request]> = Mutex([])
+    /// It holds at most one command per connection.
+    let mergeQueue: Mutex<Merges> = Mutex(Merges(countMax: RequestPipeline.mergedCountMax))
     /// The space that a range delete needs is unknown before apply, so they run one at a time while space is short.
     let rangeDeletes: AnswerGate = AnswerGate(1)
 

@@ -62,6 +62,23 @@ import Testing
         #expect(try forwardedCounts() == [1, 1])
     }
 
+    @Test func twoSetsOfPromptClientsBecomeOneBatch() throws {
+        let connections = (1...20).map { TestConnection(node, isProxy: true, id: $0) }
+        func send(on range: Range<Int>) { node.inOneTurn { for each in connections[range] { each.send("INCR b") } } }
+        send(on: 0..<20)
+        try node.settle()
+        node.timers = []
+        send(on: 0..<10)
+        send(on: 10..<20)
+        #expect(try forwardedCounts() == [10])
+        node.advance(milliseconds: 1)
+        try node.settle()
+        #expect(node.logged.map(\.count) == [20, 10])
+        send(on: 0..<10)
+        #expect(try forwardedCounts() == [20])
+        #expect(try replies(connections).compactMap { Int($0) }.sorted() == Array(1...50))
+    }
+
     @Test func usersAreNotMerged() throws {
         let connections = (1...3).map { TestConnection(node, isProxy: true, id: $0) }
         connections[1].scheduler.caller.principal = .node

@@ -231,7 +231,10 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
         tasks += [{ self.advance(milliseconds: milliseconds) }, body]
     }
 
-    func afterTurn(_ body: @escaping @Sendable () -> Void) { if turn?.append(body) == nil { body() } }
+    func afterTurn(delay: UInt64, _ body: @escaping @Sendable () -> Void) {
+        guard delay == 0 else { return after(milliseconds: delay / 1_000_000, body) }
+        if turn?.append(body) == nil { body() }
+    }
 
     /// Runs `body` as one turn of the event loop.
     func inOneTurn(_ body: () -> Void) {

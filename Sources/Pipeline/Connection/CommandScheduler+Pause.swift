@@ -55,9 +55,11 @@ extension CommandScheduler {
         if !isReading, pause.isHolding { refuseUnstarted(with: Self.pausedReply) }
     }
 
-    /// Call it after a result. The commands behind a slow one could undo what their client has written since it gave up.
-    func refuseUnstartedIfLate() {
-        guard caller.hasGivenUp(onCommandFrom: startedAt, now: pipeline.host.nanoseconds) else { return }
+    /// Refuses the commands behind a slow one, which could undo what their client has written since it gave up.
+    func noteResult() {
+        let now = pipeline.host.nanoseconds
+        resultAt = now
+        guard caller.hasGivenUp(onCommandFrom: startedAt, now: now) else { return }
         refuseUnstarted(with: .error("TRYAGAIN \(KvError.dropped.message)"))
     }
 

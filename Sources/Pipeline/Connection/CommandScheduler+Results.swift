@@ -24,21 +24,21 @@ extension CommandScheduler {
                 roundBytes += LargeReply.bytes(of: result)
                 let completions = queue.finish(index, result)
                 if !completions.isEmpty { complete(completions, bytes: exchange(&roundBytes, with: 0)) }
-                refuseUnstartedIfLate()
+                noteResult()
             case .encoded(let number, let reply, let messages): finish(number, reply, messages)
             case .scattered(let number, let result):
                 complete(number, slot: 0, result)
-                refuseUnstartedIfLate()
+                noteResult()
             case .blocking(let id, let event): if blocked?.call.client.id == id { advanceBlocked(event) }
             case .reply(let number, let reply, let bytes, let isLast):
                 replies[number].bytes += bytes
                 replies.finish(number, reply)
                 if isLast { isEnding = true }
-                refuseUnstartedIfLate()
+                noteResult()
             case .published(let finished):
                 publications.finishBatch()
                 for (number, reply) in finished { replies.finish(number, reply) }
-                refuseUnstartedIfLate()
+                noteResult()
             case .login(let number, let result):
                 conversation.login.update(pipeline.host.authorizer)
                 replies.finish(number, conversation.finishLogin(result))

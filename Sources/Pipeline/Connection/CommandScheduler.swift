@@ -56,6 +56,8 @@ package final class CommandScheduler {
     var progressAt: UInt64 = 0
     /// The start of the running command, round or batch of publications, in the same units.
     var startedAt: UInt64 = 0
+    /// The time of the last result, in the same units.
+    var resultAt: UInt64?
     /// EOF came during a read, and no reply has been written since.
     var mayHaveTimedOut: Bool = false
     /// The requeue writes of undelivered pops, in reverse order.
@@ -127,7 +129,9 @@ package final class CommandScheduler {
                 isEnding = presence != .open && input.backlogBytes == 0
                 return nil
             }
-            guard let miss = conversation.cacheMiss(of: next) else { return parse(next) }
+            guard CacheMiss.isPossible(for: next), let miss = conversation.cacheMiss(of: next) else {
+                return parse(next)
+            }
             input.deferred = next
             return (.ask(.fetch(miss)), true)
         } catch {
@@ -281,7 +285,7 @@ package final class CommandScheduler {
                 .execute(next.batch), session: next.session, forwards: next.forwards, id: UInt64(index), sink: mailbox)
             (request.ignoresBackpressure, request.isFollowerRead) = (isWatch, allowsFollowerReads)
             (request.waitsForSpace, request.mayMerge) = (next.isAlone, next.isAlone && !isWatch && held == 0)
-            request.heldNanoseconds = held
+            (request.heldNanoseconds, request.previousResultAt) = (held, resultAt)
             request.isClientPop = !request.isRead && next.session == nil && next.batch.hasPop
             return pipeline.process(request, in: &submission)
         }

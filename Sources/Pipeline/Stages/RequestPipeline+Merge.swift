@@ -5,16 +5,18 @@ internal import FlotillaDataModel
 internal import Keyspace
 internal import Synchronization
 
-/// Merge stage: forwards the small commands of one event loop turn as one batch per shard and user.
+/// Merge stage: forwards small commands as one batch per shard and user, when the `MergeQueue` releases them.
 ///
 /// Each command belongs to another Redis connection and is its only request in flight, so their order is free. They share
 /// a log entry and therefore a key version, which is why `WATCH`, guards and native requests are never merged.
 extension RequestPipeline {
+    typealias Merges = MergeQueue<MergeKey, Request>
+
     private static let mergedCommandBytesMax: Int = 4 << 10
-    private static let mergedCountMax: Int = CommandBatch.payloadBytesMax / mergedCommandBytesMax
+    static let mergedCountMax: Int = CommandBatch.payloadBytesMax / mergedCommandBytesMax
 
     /// The commands of a batch have the same permissions, space rules and retry deadline.
-    private struct MergeKey: Hashable {
+    struct MergeKey: Hashable {
         let shard: ShardID?
         let principal: Principal
         let isRead: Bool
@@ -29,36 +31,25 @@ extension RequestPipeline {
             single.payloadBytes <= Self.mergedCommandBytesMax, single.commands[0].hasBoundedCost,
             supports(.commandBatches), versionError(single) == nil
         else { return false }
-        let isFirst = mergeQueue.withLock { queue in
-            queue.append(request)
-            return queue.count == 1
+        let key = MergeKey(
+            shard: request.shard, principal: request.caller.principal, isRead: request.isRead,
+            addsData: single.traits.contains(.addsData), isClientPop: request.isClientPop)
+        let isPrompt = request.previousResultAt.map { request.start < $0 + Merges.promptNanosecondsMax } ?? false
+        if mergeQueue.withLock({ $0.append(request, key: key, isPrompt: isPrompt, now: request.start) }) {
+            host.afterTurn(delay: 0) { self.forwardMergeQueue() }
         }
-        if isFirst { host.afterTurn { self.forwardMergeQueue() } }
         return true
     }
 
-    private func forwardMergeQueue() {
-        var batches: [[Request]] = []
-        var open: [MergeKey: Int] = [:]
-        // Most commands belong to the batch of their predecessor, which saves hashing.
-        var last: (key: MergeKey, index: Int)?
-        for request in mergeQueue.withLock({ exchange(&$0, with: []) }) {
-            let key = MergeKey(
-                shard: request.shard, principal: request.caller.principal, isRead: request.isRead,
-                addsData: request.single?.traits.contains(.addsData) == true, isClientPop: request.isClientPop)
-            if let index = last?.key == key ? last?.index : open[key], batches[index].count < Self.mergedCountMax {
-                batches[index].append(request)
-                last = (key, index)
-            } else {
-                (open[key], last) = (batches.count, (key, batches.count))
-                batches.append([request])
-            }
-        }
-        for members in batches { limitResults(of: members) { self.send(merged: members, leaving: $0) } }
+    private func forwardMergeQueue(firedTimer: UInt64? = nil) {
+        let now = host.nanoseconds
+        let (batches, timer) = mergeQueue.withLock { $0.takeDue(now: now, firedTimer: firedTimer) }
+        if let timer { host.afterTurn(delay: timer - now) { self.forwardMergeQueue(firedTimer: timer) } }
+        for batch in batches { limitResults(of: batch.commands) { self.send(merged: batch, leaving: $0) } }
     }
 
-    private func send(merged candidates: [Request], leaving gate: AnswerGate?) {
-        let members = candidates.filter { request in
+    private func send(merged: Merges.Batch, leaving gate: AnswerGate?) {
+        let members = merged.commands.filter { request in
             guard let refusal = request.backpressure else { return true }
             reply(to: request, .failed(refusal))
             return false
@@ -75,9 +66,15 @@ extension RequestPipeline {
             members.allSatisfy { $0.caller.isGone || isLate($0) }
                 || precedesPause(members[0]) && members.contains(where: isHeldByPause)
         }
+        let sentAt = host.nanoseconds
+        if merged.isAwaited { mergeQueue.withLock { $0.noteSent(merged, now: sentAt) } }
         host.forward(request) { [self] response in
+            let isCheckDue =
+                merged.isAwaited
+                && mergeQueue.withLock { $0.noteResponse(to: merged, sentAt: sentAt, now: host.nanoseconds) }
             distribute(response.result.outcome, to: members)
             gate?.leave()
+            if isCheckDue { host.afterTurn(delay: 0) { self.forwardMergeQueue() } }
         }
     }
 

@@ -9,6 +9,7 @@ internal import NIOCore
 internal import NIOPosix
 internal import RaftHost
 internal import Synchronization
+internal import Wire
 
 /// Gives the request pipeline the real clocks, and a client of the cluster for forwarding.
 final class NodeHost: PipelineHost {
@@ -56,8 +57,9 @@ final class NodeHost: PipelineHost {
         DispatchQueue.global().asyncAfter(deadline: .now() + .milliseconds(Int(milliseconds)), execute: body)
     }
 
-    func afterTurn(_ body: @escaping @Sendable () -> Void) {
-        if let loop = MultiThreadedEventLoopGroup.currentEventLoop { loop.execute(body) } else { body() }
+    func afterTurn(delay: UInt64, _ body: @escaping @Sendable () -> Void) {
+        let loop = MultiThreadedEventLoopGroup.currentEventLoop ?? EventLoops.next().loop
+        if delay == 0 { loop.execute(body) } else { loop.scheduleTask(in: .nanoseconds(Int64(delay)), body) }
     }
 
     func reportLoss(from key: [UInt8], because reason: String) {

@@ -15,6 +15,7 @@ package struct RedisCounts: Sendable, Codable {
         case gatewayWakeups = "served after blocking on a gateway"
         case wakeBatches = "batches of woken clients"
         case mergedBatches = "batches of several connections"
+        case heldBatches = "waits for prompt clients"
         case guardedTransactions = "transactions after WATCH"
         case abortedTransactions = "transactions aborted by WATCH"
         case scriptBatches = "script batches"

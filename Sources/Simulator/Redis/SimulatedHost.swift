@@ -77,8 +77,11 @@ class SimulatedHost: PipelineHost, @unchecked Sendable {
         emit { world, node in world.after(milliseconds + world.delay(8), on: node) { _ in body() } }
     }
 
-    func afterTurn(_ body: @escaping @Sendable () -> Void) {
-        emit { world, node in world.after(world.delay(3) - 1, on: node) { _ in body() } }
+    func afterTurn(delay: UInt64, _ body: @escaping @Sendable () -> Void) {
+        emit { world, node in
+            if delay > 0 { world.report.redis[.heldBatches] += 1 }
+            world.after(delay / 1_000_000 + world.delay(3) - 1, on: node) { _ in body() }
+        }
     }
 
     func runScripts(in lane: ScriptLane, _ body: @escaping @Sendable (any ScriptInterpreter) -> Void) -> Bool {

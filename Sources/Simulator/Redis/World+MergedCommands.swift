@@ -9,13 +9,15 @@ extension World {
 
     mutating func sendSimultaneousCommands(to node: Int) {
         let first = redis.connections.count
-        for _ in 0..<2 + delay(4) { connect(to: node, isProxy: true) }
+        let arePrompt = chance(20)
+        for _ in 0..<(arePrompt ? 12 : 2) + delay(4) { connect(to: node, isProxy: true) }
         let connections = Array(redis.connections[first...])
         for connection in connections {
             connection.isScripted = true
             after(200 + delay(900), on: node) { try $0.close(connection, onlyInput: true) }
         }
         for connection in connections.dropFirst() {
+            connection.promptCommands = arePrompt ? 3 : 0
             for _ in 0..<pick([1, 1, 1, 2]) { sendSmallCommand(on: connection) }
             if chance(15) { after(delay(25), on: node) { try $0.close(connection, onlyInput: false) } }
         }
@@ -25,9 +27,18 @@ extension World {
         }
     }
 
+    /// Call it after each turn of a connection.
+    mutating func sendPromptCommand(on connection: SimulatedConnection) {
+        guard connection.promptCommands > 0, connection.outstanding.isEmpty, connection.state == .open else { return }
+        sendSmallCommand(on: connection)
+        connection.promptCommands -= 1
+        after(delay(2) - 1, on: connection.host.index) { try $0.serve(connection: connection.number, receiving: .max) }
+    }
+
     private mutating func sendSmallCommand(on connection: SimulatedConnection) {
         let id = redis.history.nextID
-        switch delay(8) {
+        // Only a large batch of one kind is awaited.
+        switch connection.promptCommands > 0 && chance(85) ? 1 : delay(8) {
         case 1, 2: send("SET @w <\(id)>", isWrite: true, on: connection)
         case 3: send("DEL @w", isWrite: true, on: connection)
         case 4: send("RPUSH @b <\(id)>", isWrite: true, on: connection)

@@ -191,7 +191,10 @@ extension World {
                 try world.serve(connection: number)
             }
         }
-        guard scheduler.isFinished else { return scheduler.startRound() }
+        guard scheduler.isFinished else {
+            scheduler.startRound()
+            return sendPromptCommand(on: connection)
+        }
         for case let id? in exchange(&connection.outstanding, with: []) { try redis.history.refused(id) }
         connection.close(discardingInput: true)
     }
