@@ -231,6 +231,18 @@ def redis_clients_are_listed_and_killed_through_any_host(engine):
         expect([lines[number].answer() for number in (0, 1, 3, 5)], [b"(closed)"] * 4)
 
 
+@check(["lmdb"])
+def redis_client_with_a_certificate_is_killed_by_its_user(engine):
+    with SecureHosts(engine, 1).up() as cluster:
+        cluster.add_user("app", "--read-write", "{db0}", password=PASSWORD)
+        cluster.enable()
+        with Line(cluster.host.resp_port, tls=cluster.tls_context("app")) as app, \
+                Line(cluster.host.resp_port, tls=cluster.tls_context()) as admin:
+            expect(app.ask("SET", "key", "value"), b"+OK")
+            expect(admin.ask("CLIENT", "KILL", "USER", "app"), b":1")
+            expect(app.answer(), b"(closed)")
+
+
 @check(["mixed"])
 def load_balancer_recipe_survives_a_lost_host(engine):
     with SecureHosts(engine, 3).up() as cluster:

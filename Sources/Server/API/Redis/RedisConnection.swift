@@ -150,6 +150,7 @@ final class RedisConnection: ChannelDuplexHandler, @unchecked Sendable {
         identity = channel.connectionIdentity
         scheduler.conversation.login.connect(as: channel.connectionIdentity)
         scheduler.caller.principal = scheduler.conversation.login.principal
+        stateChanged(commands: 0, onlyLastCommand: false)
     }
 
     private func requireLogin() {
