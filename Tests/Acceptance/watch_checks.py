@@ -15,6 +15,7 @@ import grpc
 
 from auth_cluster import PASSWORD, SecureHosts
 from checks import check
+from freezing import freeze
 from harness import PROGRAM, Writers, require, wait_for
 from managed_cluster import ManagedCluster, one_host, two_groups
 from redis_checks import Line
@@ -230,7 +231,10 @@ def watch_history_is_dropped_on_a_full_disk(engine):
     with small_disks(engine, [100]) as disks, watching(disks.cluster, "--prefix", "k") as watch:
         disks.run([("SET", f"k{number}", "v" * 1_000) for number in range(2_000)])
         watch.events(2_000)
+        # Only 2 MiB stay free, which the node could use up between the measurement and the allocation.
+        freeze(disks.nodes[0].pid)
         disks.leave_free(disks.nodes[0], -30)
+        os.kill(disks.nodes[0].pid, signal.SIGCONT)
         watch.require_exit(2, "list again")
         disks.run([("DEL", f"k{number}") for number in range(2_000)])
         os.remove(f"{disks.nodes[0].directory}/ballast")
