@@ -229,6 +229,20 @@ import Testing
         #expect(client.publications == sent && node.pipeline.work.count(.client) == 1)
     }
 
+    @Test(arguments: [(3_000, false), (11_000, true)])
+    func aWriteThatWasWaitingToBeMergedAgesDuringAPause(pause: Int, isAbandoned: Bool) throws {
+        node.adopt(owner: 8, number: 2)
+        node.inOneTurn {
+            client.send("SET b late")
+            node.advance(milliseconds: UInt64(pause))
+        }
+        node.pauses.tick(now: node.nanoseconds)
+        node.pauses.tick(now: node.nanoseconds)
+        node.pauses.tick(now: node.nanoseconds)
+        node.advance(milliseconds: 1)
+        #expect(node.forwarded.map { $0.request.isAbandoned?() } == [isAbandoned])
+    }
+
     @Test func aMergedBatchIsRepeatedWithoutItsLateWrite() throws {
         node.adopt(owner: 8, number: 2)
         node.isLeader = false

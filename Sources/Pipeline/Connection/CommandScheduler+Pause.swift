@@ -20,7 +20,7 @@ extension CommandScheduler {
 
     private static let pollMilliseconds: UInt64 = 50
     /// The deadline of a forwarded command.
-    private static let heldNanosecondsMax: UInt64 = 10_000_000_000
+    static let heldNanosecondsMax: UInt64 = 10_000_000_000
     static let pausedReply: RESPValue = .error("TRYAGAIN \(KvError.paused.message)")
 
     /// Returns true if no command may start yet.

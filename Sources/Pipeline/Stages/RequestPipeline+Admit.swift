@@ -26,9 +26,12 @@ extension RequestPipeline {
     /// Whether the write could undo newer ones, because its client may have given up on it during a pause.
     func precedesPause(_ request: Request) -> Bool { pauses.mayPrecedePause(request.start, now: host.nanoseconds) }
 
-    /// Whether a write must not be forwarded now. A client that still waits after the settling gets its retries.
+    /// Whether a write must not be forwarded now. A client that still waits after the settling gets its retries,
+    /// unless the write is overdue. Its deadline does not show that if the pause found it in a queue.
     func isHeldByPause(_ request: Request) -> Bool {
-        !request.isRead && precedesPause(request) && (!request.caller.isKnownToWait || isSettling())
+        guard !request.isRead, precedesPause(request) else { return false }
+        return !request.caller.isKnownToWait || isSettling()
+            || host.nanoseconds >= request.start + CommandScheduler.heldNanosecondsMax
     }
 
     /// A write that is forwarded is also late if the pause was another node's, and its client has given up.
