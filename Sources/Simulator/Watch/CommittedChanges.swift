@@ -24,6 +24,9 @@ final class CommittedChanges: @unchecked Sendable {
 
     /// By version.
     private(set) var steps: [ShardID: [UInt64: Step]] = [:]
+    /// The versions that only replicas with a damaged copy of the shard have applied so far.
+    private(set) var unobserved: [ShardID: Set<UInt64>] = [:]
+    private var observed: [ShardID: Set<UInt64>] = [:]
     /// A forced command or a full disk has ended the history of some shard.
     private(set) var hasDiscardedHistory: Bool = false
 
@@ -41,7 +44,17 @@ final class CommittedChanges: @unchecked Sendable {
         return { [self, records = machine.shards] machine, context in
             let command = try? GroupCommand(encoded: entry.payload)
             if command == .discardHistory || command?.mayFollowDataLoss == true { hasDiscardedHistory = true }
-            for (shard, after) in Self.keys(machine, context) {
+            let later = Self.keys(machine, context)
+            for (shard, record) in machine.shards where record.state == .serving {
+                let version = entry.index + record.versionShift
+                if later[shard] != nil, earlier[shard] != nil || records[shard]?.state != .serving {
+                    observed[shard, default: []].insert(version)
+                    unobserved[shard]?.remove(version)
+                } else if observed[shard]?.contains(version) != true {
+                    unobserved[shard, default: []].insert(version)
+                }
+            }
+            for (shard, after) in later {
                 guard let record = machine.shards[shard], steps[shard]?[entry.index + record.versionShift] == nil else {
                     continue
                 }

@@ -44,7 +44,8 @@ extension World {
     {
         let steps = watches.changes.steps[shard]?.filter { versions.contains($0.key) } ?? [:]
         let entries = Dictionary(grouping: events) { $0.position.version }
-        for version in Set(steps.keys).union(entries.keys).sorted() {
+        let unobserved = watches.changes.unobserved[shard] ?? []
+        for version in Set(steps.keys).union(entries.keys).subtracting(unobserved).sorted() {
             let (step, received) = (steps[version], Dictionary(grouping: entries[version] ?? []) { $0.key })
             if step?.isRestart == true { try violate("a watch continues across the forced restart of shard \(shard)") }
             let changed = Set(step?.changed.filter { target.covers($0) } ?? [])
@@ -79,6 +80,7 @@ extension World {
     }
 
     private func checkMirror(of client: WatchClient, in shard: ShardID, before version: UInt64) throws {
+        guard watches.changes.unobserved[shard]?.contains(where: { $0 < version }) != true else { return }
         let mirror = client.mirror.filter { Slot.shard(of: $0.key, shardCount: knobs.shardCount) == shard }
         // A listing leaves out a key that has expired but still has its row.
         let keys = watches.changes.keys(of: shard, before: version).filter {
