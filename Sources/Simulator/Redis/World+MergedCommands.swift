@@ -2,6 +2,7 @@ internal import FlotillaDataModel
 internal import FlotillaPipeline
 internal import FlotillaRESP
 internal import Keyspace
+internal import RaftLog
 
 /// Clients whose small commands reach one node in the same turn, and clients that `WATCH` the key which they write.
 extension World {
@@ -9,7 +10,8 @@ extension World {
 
     mutating func sendSimultaneousCommands(to node: Int) {
         let first = redis.connections.count
-        let arePrompt = chance(20)
+        // A log that replicates one entry per message would not work off their pops and retries in time.
+        let arePrompt = chance(20) && knobs.driver.core.appendBytesMax > 120
         for _ in 0..<(arePrompt ? 12 : 2) + delay(4) { connect(to: node, isProxy: true) }
         let connections = Array(redis.connections[first...])
         for connection in connections {
