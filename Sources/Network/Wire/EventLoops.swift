@@ -1,4 +1,4 @@
-package import NIOCore
+internal import NIOCore
 internal import NIOPosix
 internal import Synchronization
 
@@ -39,7 +39,7 @@ package enum EventLoops {
 
 /// Runs jobs and tasks on an event loop. They must not block.
 package final class LoopExecutor: TaskExecutor {
-    package let loop: any EventLoop
+    let loop: any EventLoop
 
     fileprivate init(_ loop: any EventLoop) { self.loop = loop }
 

@@ -9,7 +9,6 @@ internal import NIOCore
 internal import NIOPosix
 internal import RaftHost
 internal import Synchronization
-internal import Wire
 
 /// Gives the request pipeline the real clocks, and a client of the cluster for forwarding.
 final class NodeHost: PipelineHost {
@@ -58,7 +57,9 @@ final class NodeHost: PipelineHost {
     }
 
     func afterTurn(delay: UInt64, _ body: @escaping @Sendable () -> Void) {
-        let loop = MultiThreadedEventLoopGroup.currentEventLoop ?? EventLoops.next().loop
+        guard let loop = MultiThreadedEventLoopGroup.currentEventLoop else {
+            return delay == 0 ? body() : after(milliseconds: 1 + delay / 1_000_000, body)
+        }
         if delay == 0 { loop.execute(body) } else { loop.scheduleTask(in: .nanoseconds(Int64(delay)), body) }
     }
 
