@@ -145,10 +145,18 @@ public protocol Cursor: AnyObject {
     /// has to read with their keys.
     var valueBytesRead: Int { get }
 
+    /// Whether it may hold much more memory than its current pair. A caller with many cursors should finish and release this
+    /// one first. The default is false.
+    var isCostlyToKeep: Bool { get }
+
     /// Shows the next pair to `body` and returns its answer; `nil` at the end. The buffers live as long as the call.
     func next<Result>(
         _ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Result
     ) throws(EngineError) -> Result?
+}
+
+extension Cursor {
+    public var isCostlyToKeep: Bool { false }
 }
 
 extension ReadView {

@@ -2,6 +2,7 @@
 
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from pathlib import Path
 
 from checks import check
 from gateway_checks import paused
@@ -55,3 +56,27 @@ def scan_range_is_complete_on_any_node_during_migration_and_failover(engine):
             for host in cluster.group(0):
                 pauses.enter_context(paused(host, 0))
             require(scan_through(cluster.host) == pairs, "the scan differs without the controller")
+
+
+@check(["rocksdb"])
+def scan_of_small_values_beside_large_ones_needs_little_memory(engine):
+    """A shard's last small value shares a block with its first large one."""
+    with ManagedCluster(engine, hosts=1, shards=64).up() as cluster:
+        small = sorted((f"a{{{number}}}", "x") for number in range(64))
+        cluster.put_many(small)
+        for key, _ in small:
+            Kv(cluster.host.address).call(kv_pb2.Request(forward=True, put={
+                "key": b"b" + key.encode(), "value": bytes(4 << 20)}), timeout=30)
+        cluster.run("group", "compact", "--force", timeout=90)
+        cluster.host.stop()
+        cluster.host.start()
+        cluster.ready()
+        process = Path(f"/proc/{cluster.host.replica(100).pid}")
+
+        def peak():
+            return int((process / "status").read_text().split("VmHWM:")[1].split()[0]) >> 10
+
+        (process / "clear_refs").write_text("5")
+        before = peak()
+        require(scan_through(cluster.host, start=b"a", end=b"b") == small, "the scan differs")
+        require(peak() - before < 80, f"the replica grew by {peak() - before} MiB")

@@ -40,8 +40,10 @@ import Testing
         #expect(try scan(node, shards) { ($0.start, $0.end) = (bytes("d"), bytes("a")) } == "")
     }
 
-    @Test(arguments: [false, true]) func aPageOfManyShardsIsTheShortestFullPrefix(keysOnly: Bool) throws {
-        let node = try TestNode(shardCount: 16)
+    @Test(arguments: [false, true], [1, 5, Int.max])
+    func aPageOfManyShardsIsTheShortestFullPrefix(keysOnly: Bool, rowsPerDiskRead: Int) throws {
+        let (node, disk) = (try TestNode(shardCount: 16), ColdSnapshot.Disk(rowsPerRead: rowsPerDiskRead))
+        node.wrapSnapshot = { ColdSnapshot($0, disk) }
         let sizes = [0, 60, 2, 1, 0, 1, 60]
         let rows = (UInt8(33)..<123).map { (key: String(UnicodeScalar($0)), size: sizes[Int($0) % 7]) }
         for (key, size) in rows { try node.put(key, String(repeating: "v", count: size)) }
@@ -59,6 +61,7 @@ import Testing
             }
             #expect(found == page + (page.count < rest.count ? "+" : ""), "step \(step)")
         }
+        #expect(disk.costlyCursorsMax == (rowsPerDiskRead == .max ? 0 : 1))
     }
 
     @Test func boundsMayBeLongerThanAnyKey() throws {

@@ -36,6 +36,7 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
 
     private(set) var logged: [CommandBatch] = []
     private(set) var (reads, followerReads, scriptRuns, offloads) = (0, 0, 0, 0)
+    var wrapSnapshot: (any ReadSnapshot) -> any ReadSnapshot = { $0 }
     var duringScript: () throws -> Void = {}
     /// The time between a proposal and its log stamp.
     var commitMilliseconds: UInt64 = 0
@@ -180,7 +181,7 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
     func departure(of shard: ShardID) -> (reason: String?, owner: ShardOwner?) { (nil, nil) }
     func admits(_ bytes: Int, to shard: ShardID, orLater later: @escaping @Sendable (Bool) -> Void) -> Bool { true }
     func whenDecided(_ shard: ShardEpoch, _ done: @escaping @Sendable (MoveFate) -> Void) { done(.open) }
-    func snapshot() throws(EngineError) -> any ReadSnapshot { try engine.snapshot() }
+    func snapshot() throws(EngineError) -> any ReadSnapshot { wrapSnapshot(try engine.snapshot()) }
     func send(_ message: WaitMessage, to node: String) { sent.append((message, node)) }
     func count(_ request: Request, executed: Int, error: KvError?) {}
     func read(_ body: @escaping @Sendable ((any ReadView)?) -> Void) { tasks.append { body(try self.snapshot()) } }

@@ -27,7 +27,7 @@ extension GroupReader {
         }
     }
 
-    /// One page of several shards, in key order. It reads one row of each shard, and one more for each pair.
+    /// One page of several shards, in key order. From the cache, it reads one row of each shard and one for each pair.
     package func scan(_ shards: [ShardID], start: [UInt8], end: [UInt8], limit: Int, keysOnly: Bool, bytesMax: Int)
         throws(EngineError) -> Result<ScanPage, KeyRefusal>
     {
@@ -55,7 +55,8 @@ extension GroupReader {
 
 private final class ShardCursor {
     let shard: ShardID
-    let cursor: any Cursor
+    /// `nil` if the shard's later pairs were read ahead.
+    let cursor: (any Cursor)?
     let readsRecords: Bool
     /// The shard's time. Most pages have no key with a TTL, and do not need it.
     @exclusivity(unchecked) var now: Milliseconds?
@@ -63,13 +64,19 @@ private final class ShardCursor {
     @exclusivity(unchecked) var head: KvPair = KvPair(key: [], value: [])
     @exclusivity(unchecked) var headBytes: Int = 0
 
-    init(_ shard: ShardID, _ cursor: any Cursor, readsRecords: Bool, now: Milliseconds?) {
+    init(_ shard: ShardID, _ cursor: (any Cursor)?, readsRecords: Bool, now: Milliseconds?) {
         (self.shard, self.cursor, self.readsRecords, self.now) = (shard, cursor, readsRecords, now)
+    }
+
+    func withoutCursor() -> ShardCursor {
+        let copy = ShardCursor(shard, nil, readsRecords: readsRecords, now: now)
+        (copy.head, copy.headBytes) = (head, headBytes)
+        return copy
     }
 }
 
 /// Merges the cursors of shards. A cursor is closed as soon as smaller keys fill the page, so that the open ones together
-/// hold no more than a page.
+/// hold no more than a page. One that is costly to keep is read as far as the page could reach, and closed at once.
 private struct CursorMerge {
     let reader: GroupReader
     let limit: Int
@@ -94,36 +101,49 @@ private struct CursorMerge {
             if first.head.expiry != .max {
                 page.expiries[first.shard] = min(first.head.expiry, page.expiries[first.shard] ?? .max)
             }
-            // Finding out whether there is another key could read a large value.
-            if keysOnly, cursors.isEmpty, bytes >= bytesMax, first.cursor.valueBytesRead > 0 {
-                page.more = true
-            } else {
-                try advance(first)
-            }
+            if cursors.isEmpty, assumesMore(in: first) { page.more = true } else { try advance(first) }
         }
         return page
     }
 
-    /// Reads the cursor's next live pair, and keeps the cursor if the pair can be part of the page.
+    /// After the page's last key, finding out whether there is another one could read a large value.
+    private func assumesMore(in source: ShardCursor) -> Bool {
+        keysOnly && bytes >= bytesMax && source.cursor?.valueBytesRead ?? 0 > 0
+    }
+
     mutating func advance(_ source: ShardCursor) throws(EngineError) {
+        guard let cursor = source.cursor else { return }
+        while try readHead(of: source, from: cursor) {
+            guard cursor.isCostlyToKeep else { return insert(source) }
+            let row = source.withoutCursor()
+            insert(row)
+            if cursors.first === row, assumesMore(in: source) { return page.more = true }
+        }
+    }
+
+    /// Reads the next live pair. Returns false unless it can be part of the page.
+    private mutating func readHead(of source: ShardCursor, from cursor: any Cursor) throws(EngineError) -> Bool {
         let (isFull, largest) = (fillsPage(count: count, bytes: bytes), cursors.first?.head.key)
-        let (keysOnly, readBefore) = (keysOnly, source.cursor.valueBytesRead)
+        let (keysOnly, readBefore) = (keysOnly, cursor.valueBytesRead)
         var (expiry, isBeyondPage): (Milliseconds?, Bool) = (nil, false)
         repeat {
-            let found: Void? = try source.cursor.next { row, record in
+            let found: Void? = try cursor.next { row, record in
                 let key = UnsafeRawBufferPointer(rebasing: row.dropFirst())
                 expiry = source.readsRecords ? KeyRows.end(ofRecord: record) : nil
                 isBeyondPage = isFull && (largest.map { compareKeys($0, key) < 0 } ?? true)
                 if isBeyondPage || expiry ?? .max <= source.now ?? 0 { return }
                 source.head = keysOnly ? KvPair(key: Array(key), value: []) : Self.pair(key, record, expiry)
             }
-            guard found != nil else { return }
+            guard found != nil else { return false }
             if expiry != nil, source.now == nil { source.now = try reader.time(of: source.shard) }
         } while expiry ?? .max <= source.now ?? 0
-        guard !isBeyondPage else { return page.more = true }
-        let valueBytes = keysOnly ? source.cursor.valueBytesRead - readBefore : source.head.value.count
+        guard !isBeyondPage else {
+            page.more = true
+            return false
+        }
+        let valueBytes = keysOnly ? cursor.valueBytesRead - readBefore : source.head.value.count
         source.headBytes = 1 + source.head.key.count + valueBytes
-        insert(source)
+        return true
     }
 
     private mutating func insert(_ source: ShardCursor) {
