@@ -237,10 +237,13 @@ def redis_client_with_a_certificate_is_killed_by_its_user(engine):
         cluster.add_user("app", "--read-write", "{db0}", password=PASSWORD)
         cluster.enable()
         with Line(cluster.host.resp_port, tls=cluster.tls_context("app")) as app, \
+                Line(cluster.host.resp_port, tls=cluster.tls_context("app")) as silent, \
                 Line(cluster.host.resp_port, tls=cluster.tls_context()) as admin:
             expect(app.ask("SET", "key", "value"), b"+OK")
-            expect(admin.ask("CLIENT", "KILL", "USER", "app"), b":1")
-            expect(app.answer(), b"(closed)")
+            # The login timeout, which is longer, would identify the silent client too.
+            wait_for("both clients", lambda: admin.ask("CLIENT", "LIST").split().count(b"user=app") == 2, 5)
+            expect(admin.ask("CLIENT", "KILL", "USER", "app"), b":2")
+            expect([app.answer(), silent.answer()], [b"(closed)"] * 2)
 
 
 @check(["mixed"])

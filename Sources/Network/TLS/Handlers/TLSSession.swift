@@ -4,7 +4,7 @@ internal import NIOSSL
 internal import NIOTLS
 
 /// Sits between NIOSSL and the application protocol. It holds back writes until the peer is identified, merges small
-/// writes into one TLS record, and translates handshake errors.
+/// writes into one TLS record, and translates handshake errors. The `ConnectionIdentity` is fired as an inbound event.
 final class TLSSession: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
@@ -45,6 +45,7 @@ final class TLSSession: ChannelDuplexHandler {
     func establish(_ identity: ConnectionIdentity) {
         self.identity = identity
         onEstablished.take()?()
+        context?.fireUserInboundEventTriggered(identity)
         if let context { flush(context: context) }
     }
 

@@ -34,7 +34,7 @@ final class RedisConnection: ChannelDuplexHandler, @unchecked Sendable {
     let record: RedisClients.Record
     let scheduler: CommandScheduler
     let budget: AnswerLoad
-    /// `nil` until the first bytes arrive.
+    /// `nil` until the TLS handshake completes, or the first plaintext arrives.
     private(set) var identity: ConnectionIdentity?
     var blockingTimer: Scheduled<Void>?
     private let flow: FlowControl
@@ -132,6 +132,8 @@ final class RedisConnection: ChannelDuplexHandler, @unchecked Sendable {
             startNewInput()
             scheduler.stop()
             workSoon()
+        } else if event is ConnectionIdentity {
+            identify()
         }
         context.fireUserInboundEventTriggered(event)
     }
@@ -154,7 +156,6 @@ final class RedisConnection: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     private func requireLogin() {
-        if identity == nil, channel.connectionIdentity != .plaintext { identify() }
         scheduler.conversation.login.update(service.access.authorizer)
         if !scheduler.conversation.isKnown { channel.close(promise: nil) }
     }
