@@ -69,6 +69,78 @@ import Testing
         #expect(try codes(client.run()) == replies && client.run("INCR b") == ["1"])
     }
 
+    /// The response to the first command arrives after the settling.
+    private func pauseBehindARunningCommand(_ first: String, then second: String, milliseconds: Int) throws {
+        node.isLeader = false
+        client.send(first)
+        client.send(second)
+        node.advance(milliseconds: UInt64(milliseconds))
+        for _ in 0..<3 { node.pauses.tick(now: node.nanoseconds) }
+        node.advance(milliseconds: 1)
+        node.isLeader = true
+    }
+
+    /// The second command is queued, parked, or not decoded yet.
+    @Test(arguments: ["GETSET a 1", "DEL a b", "PUBLISH news first"], [(3_000, 1), (11_000, 0)])
+    func writesWithoutATurnDuringSettlingAgeToo(first: String, _ test: (pause: Int, effects: Int)) throws {
+        try pauseBehindARunningCommand(first, then: "PUBLISH news late|SET z late", milliseconds: test.pause)
+        #expect(try codes(client.run()).dropFirst().map { $0 == "TRYAGAIN" } == [test.effects == 0, test.effects == 0])
+        #expect(try other.run("EXISTS z") == ["\(test.effects)"])
+        #expect(client.published.joined().count { $0 == "late" } == test.effects)
+        #expect(try client.run("INCR fresh") == ["1"])
+    }
+
+    @Test(arguments: ["waits", "closes", "is not read"], [3_000, 11_000])
+    func aQueuedWriteWithoutATurnDuringSettlingNeedsAClientThat(state: String, pause: Int) throws {
+        client.isReading = state != "is not read"
+        try pauseBehindARunningCommand("GET a", then: "SET z late", milliseconds: pause)
+        if state == "closes" { client.close(after: 0) }
+        #expect(try other.run() == [] && other.run("EXISTS z") == [state == "waits" && pause == 3_000 ? "1" : "0"])
+    }
+
+    @Test func aWriteThatIsSentAfterALongPauseIsNotOverdue() throws {
+        try client.block("BLPOP jobs 0")
+        node.advance(milliseconds: 11_000)
+        for _ in 0..<3 { node.pauses.tick(now: node.nanoseconds) }
+        node.advance(milliseconds: 1)
+        client.send("SET z fresh")
+        try other.run("RPUSH jobs 1")
+        client.timer.take()?.fire()
+        #expect(try client.run() == ["jobs 1", "OK"])
+    }
+
+    @Test func queuedPublicationsWaitForTheSettling() throws {
+        client.send("PUBLISH news first")
+        client.send("PUBLISH news late")
+        node.advance(milliseconds: 3_000)
+        try tick(1)
+        client.close(after: 0)
+        try tick()
+        #expect(client.publications == 1)
+    }
+
+    @Test func theRestOfABatchThatWasCutStaysOverdue() throws {
+        node.isLeader = false
+        client.send("SET {a}1 done|SET {a}2 late")
+        let response = node.forwarded.removeFirst().done
+        node.advance(milliseconds: 11_000)
+        client.send("")
+        try tick()
+        node.isLeader = true
+        response(.failed(KvError(.invalidArgument, "")))
+        #expect(try codes(client.run()) == ["invalidArgument", "TRYAGAIN"] && node.logged.isEmpty)
+    }
+
+    @Test func aDeleteOfManySlotsStopsAfterALongPause() throws {
+        let keys = (0..<40).map { "k\($0)" }
+        for key in keys { try node.put(key, "v") }
+        client.send("DEL " + keys.joined(separator: " "))
+        node.advance(milliseconds: 11_000)
+        for _ in 0..<3 { node.pauses.tick(now: node.nanoseconds) }
+        node.advance(milliseconds: 1)
+        #expect(try other.run() == [] && other.run("EXISTS " + keys.joined(separator: " ")) == ["36"])
+    }
+
     @Test func theTimeoutOfAHeldWriteCountsFromThePause() throws {
         node.isLeader = false
         node.advance(milliseconds: 3_000)
@@ -79,8 +151,8 @@ import Testing
 
     @Test func aConnectionThatIsNotReadIsEnded() throws {
         node.advance(milliseconds: 3_000)
+        client.isReading = false
         client.send("SET a late")
-        client.scheduler.noteReading(false)
         try tick()
         #expect(codes(client.replies) == ["TRYAGAIN"] && node.logged.isEmpty)
     }
@@ -121,9 +193,9 @@ import Testing
 
     @Test(arguments: ["waits", "closes", "is not read"]) func retriesResumeOnlyForAClientThat(state: String) throws {
         node.isLeader = false
+        client.isReading = state != "is not read"
         client.send("SET a late")
         other.send("GET a")
-        client.scheduler.noteReading(state != "is not read")
         node.advance(milliseconds: 3_000)
         #expect(node.forwarded.map { $0.request.isAbandoned?() } == [true, false])
         #expect(node.forwarded[0].request.isUndecided?() == true)

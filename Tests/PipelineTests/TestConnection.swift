@@ -11,7 +11,7 @@ final class TestConnection: ConnectionDelegate, ReplyBudget, @unchecked Sendable
     var timer: (milliseconds: UInt64, fire: () -> Void)?
     var (isHalfFull, isFull, chargedBytes) = (false, false, 0)
     var resetsOnProbe = false
-    var isWritable = true
+    var (isWritable, isReading) = (true, true)
     /// The payloads of each batch.
     var published: [[String]] = []
     var publications: Int { published.joined().count }
@@ -82,6 +82,7 @@ final class TestConnection: ConnectionDelegate, ReplyBudget, @unchecked Sendable
                 work()
             }
         }
+        scheduler.noteReading(isReading)
         scheduler.startRound()
     }
 

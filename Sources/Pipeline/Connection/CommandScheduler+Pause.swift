@@ -12,10 +12,14 @@ extension CommandScheduler {
         var hasTimer: Bool = false
         /// The time of EOF, in `PipelineHost.nanoseconds`.
         var closedAt: UInt64 = 0
+        /// The end of an earlier turn that left input or queued commands. Their next turn may follow the settling.
+        var busyAt: UInt64?
         /// For how long the commands of the next round may have waited.
         var heldNanoseconds: UInt64 = 0
         /// The remaining input is older than a command's deadline.
         var isOverdue: Bool = false
+        /// So are the commands below this number. One that is running may return to the queue.
+        var overdueEnd: Int = 0
     }
 
     private static let pollMilliseconds: UInt64 = 50
@@ -26,13 +30,16 @@ extension CommandScheduler {
     /// Returns true if no command may start yet.
     func holdsCommands(now: UInt64) -> Bool {
         let pauses = pipeline.pauses
+        if let time = pause.busyAt.take(), pauses.mayPrecedePause(time, now: now) { pause.isHolding = true }
         guard presence == .open else {
-            pause.isHolding = false
-            if pauses.mayPrecedePause(pause.closedAt, now: now) { refuseUnstarted(with: Self.pausedReply) }
+            if exchange(&pause.isHolding, with: false) || pauses.mayPrecedePause(pause.closedAt, now: now) {
+                refuseUnstarted(with: Self.pausedReply)
+            }
             return false
         }
         guard pauses.isSettling(now: now) else {
             if exchange(&pause.isHolding, with: false) { release(after: now - min(now, pauses.latestStart)) }
+            if replies.firstNumber < pause.overdueEnd { refuseOverdueWrites() }
             return false
         }
         pause.isHolding = true
@@ -43,14 +50,25 @@ extension CommandScheduler {
     }
 
     private func release(after nanoseconds: UInt64) {
+        guard caller.isKnownToWait else { return refuseUnstarted(with: Self.pausedReply) }
         (pause.heldNanoseconds, pause.isOverdue) = (nanoseconds, nanoseconds >= Self.heldNanosecondsMax)
         guard pause.isOverdue else { return }
-        let writes = queue.removeWaiting { !replies[$0].onlyReads && replies[$0].watched == nil }
+        pause.overdueEnd = replies.nextNumber
+        for number in publications.removeWaiting() { replies.finish(number, Self.pausedReply) }
+    }
+
+    private func refuseOverdueWrites() {
+        let writes = queue.removeWaiting {
+            $0 < pause.overdueEnd && !replies[$0].onlyReads && replies[$0].watched == nil
+        }
         for number in writes { replies.finish(number, Self.pausedReply) }
     }
 
-    /// A node that has stopped reading would not see in time that the client has closed.
+    /// Call it in each turn, after `startCommands`. A node that has stopped reading would not see in time that the client
+    /// has closed.
     package func noteReading(_ isReading: Bool) {
+        let isBusy = queue.count + publications.count > 0 || parked != nil || !input.isEmpty || !isReading
+        pause.busyAt = isBusy ? pause.busyAt ?? pipeline.host.nanoseconds : nil
         caller.isKnownToWait = isReading && presence == .open
         if !isReading, pause.isHolding { refuseUnstarted(with: Self.pausedReply) }
     }

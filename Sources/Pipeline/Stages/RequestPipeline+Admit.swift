@@ -30,8 +30,13 @@ extension RequestPipeline {
     /// unless the write is overdue. Its deadline does not show that if the pause found it in a queue.
     func isHeldByPause(_ request: Request) -> Bool {
         guard !request.isRead, precedesPause(request) else { return false }
-        return !request.caller.isKnownToWait || isSettling()
-            || host.nanoseconds >= request.start + CommandScheduler.heldNanosecondsMax
+        return !request.caller.isKnownToWait || isSettling() || isOverdue(since: request.start)
+    }
+
+    /// Whether a pause has taken a write past its deadline.
+    func isOverdue(since start: UInt64) -> Bool {
+        let now = host.nanoseconds
+        return pauses.mayPrecedePause(start, now: now) && now >= start + CommandScheduler.heldNanosecondsMax
     }
 
     /// A write that is forwarded is also late if the pause was another node's, and its client has given up.
