@@ -7,6 +7,8 @@ import Testing
         .largeRemovals, .partialFlushes, .partialPrefixDeletes, .partialExpiries, .partialTrims, .refusedDeletes,
     ]
 
+    private static let pauseEvents: [RedisCounts.Event] = [.abandonedWrites, .longPauses, .pausesWithHeldBatch]
+
     private func run(_ seed: UInt64, scenario: String = "redis", trace: ((String) -> Void)? = nil) -> World.Report {
         var options = World.Options(seed: seed)
         _ = options.use(scenario: scenario)
@@ -22,7 +24,8 @@ import Testing
         total.add(run(38))
         #expect(
             RedisCounts.Event.allCases.filter {
-                total.redis[$0] == 0 && $0 != .lost && !(WatchScenarioTests.events + Self.bulkEvents).contains($0)
+                total.redis[$0] == 0 && $0 != .lost
+                    && !(WatchScenarioTests.events + Self.bulkEvents + Self.pauseEvents).contains($0)
             } == [])
         #expect(total.moves > 0 && total.blockingPops > 0 && total.finalizedUnderFaults > 0)
     }
@@ -36,6 +39,12 @@ import Testing
             total.add(run(seed, scenario: "bulk-deletes"))
         }
         #expect(missing == [] && total.moves > 0)
+    }
+
+    @Test(.sweep) func pausedGatewaysSendNoLateWrite() {
+        var total = run(1, scenario: "paused-gateway")
+        for seed in UInt64(2)...6 { total.add(run(seed, scenario: "paused-gateway")) }
+        #expect(Self.pauseEvents.filter { total.redis[$0] == 0 } == [])
     }
 
     @Test(.optimizedOnly) func theSameSeedGivesTheSameTrace() {

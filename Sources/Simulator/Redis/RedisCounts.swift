@@ -31,6 +31,8 @@ package struct RedisCounts: Sendable, Codable {
         case overAllowance = "writes over their allowance"
         case closes = "closed connections"
         case abandonedWrites = "writes abandoned on a paused gateway"
+        case longPauses = "gateway pauses past the deadline"
+        case pausesWithHeldBatch = "gateway pauses with a held batch"
         case stops = "graceful stops"
         case requeued = "requeued elements"
         case watchEvents = "watch events"

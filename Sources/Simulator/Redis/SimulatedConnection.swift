@@ -27,6 +27,8 @@ final class SimulatedConnection: ConnectionDelegate, @unchecked Sendable {
     var isScripted: Bool = false
     /// It sends so many more small commands, each as soon as it has the previous reply.
     var promptCommands: Int = 0
+    /// When a scripted client closes its side.
+    var closesAt: UInt64?
     private var timerNumber: Int = 0
 
     init(_ number: Int, _ frontEnd: FrontEnd, isProxy: Bool, isStandalone: Bool, seed: UInt64) {

@@ -79,7 +79,7 @@ class SimulatedHost: PipelineHost, @unchecked Sendable {
 
     func afterTurn(delay: UInt64, _ body: @escaping @Sendable () -> Void) {
         emit { world, node in
-            if delay > 0 { world.report.redis[.heldBatches] += 1 }
+            if delay > 0 { world.noteHeldBatch(on: node) }
             world.after(delay / 1_000_000 + world.delay(3) - 1, on: node) { _ in body() }
         }
     }

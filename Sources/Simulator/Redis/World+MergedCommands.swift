@@ -11,12 +11,15 @@ extension World {
     mutating func sendSimultaneousCommands(to node: Int) {
         let first = redis.connections.count
         // A log that replicates one entry per message would not work off their pops and retries in time.
-        let arePrompt = chance(20) && knobs.driver.core.appendBytesMax > 120
+        let arePrompt = chance(options.pausesOften ? 70 : 20) && knobs.driver.core.appendBytesMax > 120
         for _ in 0..<(arePrompt ? 12 : 2) + delay(4) { connect(to: node, isProxy: true) }
         let connections = Array(redis.connections[first...])
         for connection in connections {
             connection.isScripted = true
-            after(200 + delay(900), on: node) { try $0.close(connection, onlyInput: true) }
+            // Some clients outlast a short pause of the gateway.
+            let lifetime = arePrompt && chance(20) ? 4_500 : 200 + delay(900)
+            connection.closesAt = now + lifetime
+            after(lifetime, on: node) { try $0.close(connection, onlyInput: true) }
         }
         for connection in connections.dropFirst() {
             connection.promptCommands = arePrompt ? 3 : 0
@@ -34,7 +37,9 @@ extension World {
         guard connection.promptCommands > 0, connection.outstanding.isEmpty, connection.state == .open else { return }
         sendSmallCommand(on: connection)
         connection.promptCommands -= 1
-        after(delay(2) - 1, on: connection.host.index) { try $0.serve(connection: connection.number, receiving: .max) }
+        after(chance(70) ? 0 : pick([1, 1, 3]), on: connection.host.index) {
+            try $0.serve(connection: connection.number, receiving: .max)
+        }
     }
 
     private mutating func sendSmallCommand(on connection: SimulatedConnection) {

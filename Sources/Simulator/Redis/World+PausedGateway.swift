@@ -1,44 +1,81 @@
 internal import FlotillaPipeline
 internal import Keyspace
 
-/// A gateway that is paused while its clients give up, and the invariant that it sends none of their writes afterwards.
+/// Pauses of a gateway, and the invariant that it then sends no write whose client has closed or whose deadline has passed.
 extension World {
+    private struct GatewayPause {
+        let node: Int
+        let end: UInt64
+        /// It outlasts the deadline of every write.
+        let isLong: Bool
+    }
+
+    var pausesGateways: Bool { options.pausesOften || options.seed % 3 == 0 && initialVersion.supports(.managedHosts) }
+
+    private mutating func planPause(of node: Int) -> GatewayPause? {
+        let isLong = options.pausesOften && chance(40)
+        let end = now + (isLong ? 10_300 : 2_300) + delay(1_000)
+        guard end < options.faultyTime, faults < options.faultsMax, nodes[node].pausedUntil <= now else { return nil }
+        return GatewayPause(node: node, end: end, isLong: isLong)
+    }
+
     mutating func pauseGateway() {
-        let resumesAt = now + 2_300 + delay(1_000)
-        guard resumesAt < options.faultyTime, faults < options.faultsMax,
-            let node = groups[.controller].nodes.randomElement(using: &random), nodes[node].pausedUntil <= now
+        guard let node = groups[.controller].nodes.randomElement(using: &random), let pause = planPause(of: node)
         else { return }
         let first = redis.connections.count
         for _ in 0..<4 { connect(to: node, isProxy: true) }
         var abandoned: [[UInt8]] = []
         for connection in redis.connections[first...] {
             connection.isScripted = true
-            let (givesUp, isHalf) = (chance(75), chance(50))
-            for _ in 0..<pick([1, 1, 3]) {
+            let (givesUp, isHalf) = (chance(pause.isLong ? 25 : 75), chance(50))
+            for _ in 0..<pick([1, 2, 3]) {
                 let key = "{r\(pick([0, 1]))}late<\(redis.history.nextID)>"
                 send([["SET", key, "x"]], on: connection)
-                if givesUp { abandoned.append(Array(key.utf8)) }
+                if givesUp || pause.isLong { abandoned.append(Array(key.utf8)) }
+                // The pause finds a write in the socket, in a queue, behind another write, or between two attempts.
+                let count = connection.inFlight.count
+                after(delay(12), on: node) { try $0.serve(connection: connection.number, receiving: count) }
             }
-            // The pause finds a write in the socket, in a queue, or between two attempts.
-            after(delay(12), on: node) { try $0.serve(connection: connection.number, receiving: .max) }
             // The gateway reads the close a little after the commands.
-            after(resumesAt - now + (givesUp ? delay(50) : 1_500), on: node) {
+            after(pause.end - now + (givesUp ? delay(50) : 1_500), on: node) {
                 try $0.close(connection, onlyInput: isHalf)
             }
         }
-        after(delay(10), on: node) { [abandoned] world in
-            guard world.now + 2_200 < resumesAt else { return }
-            world.note(node, "pause until \(resumesAt), while its Redis clients give up")
-            world.nodes[node].pausedUntil = resumesAt
-            world.queue.schedule(.redis { $0.noteAbandoned(abandoned, on: node) }, at: resumesAt - 1)
+        after(delay(10), on: node) { [abandoned, planned = now] world in
+            // Another fault may have delayed it.
+            if world.now < planned + 100 { world.start(pause, abandoning: abandoned) }
         }
     }
 
-    private mutating func noteAbandoned(_ keys: [[UInt8]], on node: Int) {
-        // Another fault may have ended the pause.
-        guard nodes[node].pausedUntil == now + 1 else { return }
-        redis.abandonedKeys += keys
-        report.redis[.abandonedWrites] += keys.count
+    /// The gateway's `MergeQueue` waits for more commands.
+    mutating func noteHeldBatch(on node: Int) {
+        report.redis[.heldBatches] += 1
+        guard pausesGateways, nodes[node].group == .controller, chance(40), let pause = planPause(of: node) else {
+            return
+        }
+        let writes = redis.connections.flatMap { connection -> [Int] in
+            guard connection.host.index == node, connection.host.isAlive, let closesAt = connection.closesAt,
+                closesAt <= pause.end || pause.isLong
+            else { return [] }
+            let commands = connection.outstanding.compactMap { $0 }.map { ($0, redis.history.lastCommand($0).first) }
+            // A batch with a pop is retried until its outcome is known.
+            return commands.contains { $1 == "LPOP" } ? [] : commands.filter { $1 == "SET" }.map { $0.0 }
+        }
+        report.redis[.pausesWithHeldBatch] += 1
+        start(pause, abandoning: writes.map { Array("<\($0)>".utf8) })
+    }
+
+    private mutating func start(_ pause: GatewayPause, abandoning keys: [[UInt8]]) {
+        note(pause.node, "pause until \(pause.end), while its Redis clients give up")
+        nodes[pause.node].pausedUntil = pause.end
+        let resume: Event = .redis { world in
+            // Another fault may have ended the pause.
+            guard world.nodes[pause.node].pausedUntil == pause.end else { return }
+            world.redis.abandonedKeys += keys
+            world.report.redis[.abandonedWrites] += keys.count
+            if pause.isLong { world.report.redis[.longPauses] += 1 }
+        }
+        queue.schedule(resume, at: pause.end - 1)
     }
 
     /// An attempt that has left before the pause cannot be recalled, so the invariant is about sending.
@@ -51,7 +88,7 @@ extension World {
             default: []
             }
         guard let key = redis.abandonedKeys.first(where: { bytes.contains($0) }) else { return }
-        try violate("after a pause, a gateway writes \(String(decoding: key, as: UTF8.self)) for a closed connection")
+        try violate("after a pause, a gateway writes \(String(decoding: key, as: UTF8.self)) too late")
     }
 
     /// The gateway whose forwarder handles the event.

@@ -10,7 +10,7 @@ struct RedisClients {
     var history: RedisHistory = RedisHistory()
     var connections: [SimulatedConnection] = []
     var appliedStamps: Set<ClusterHistory.Stamp> = []
-    /// The keys of writes whose clients have closed while their gateway was paused.
+    /// Identify the writes that a gateway must not send after its pause.
     var abandonedKeys: [[UInt8]] = []
 }
 
@@ -48,8 +48,15 @@ extension World {
             deliver(.max, on: connection)
         }
         if chance(8), initialVersion.supports(.managedHosts) { sendSimultaneousCommands(to: connection.host.index) }
-        if chance(1) { after(delay(20), on: connection.host.index) { try $0.beginShutdown(of: connection.host.index) } }
-        if options.seed % 3 == 0, initialVersion.supports(.managedHosts), chance(2) { pauseGateway() }
+        if !options.pausesOften, chance(1) {
+            after(delay(20), on: connection.host.index) { try $0.beginShutdown(of: connection.host.index) }
+        }
+        if options.pausesOften, chance(5), let gateway = groups[.controller].nodes.randomElement(using: &random),
+            nodes[gateway].pausedUntil <= now
+        {
+            sendSimultaneousCommands(to: gateway)
+        }
+        if pausesGateways, chance(options.pausesOften ? 1 : 2) { pauseGateway() }
         guard chance(8) else { return }
         let isHalf = chance(50)
         after(delay(30), on: connection.host.index) { try $0.close(connection, onlyInput: isHalf) }
@@ -192,6 +199,7 @@ extension World {
             }
         }
         guard scheduler.isFinished else {
+            scheduler.noteReading(true)
             scheduler.startRound()
             return sendPromptCommand(on: connection)
         }

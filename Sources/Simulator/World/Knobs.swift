@@ -55,7 +55,7 @@ struct Knobs {
         var configuration = ReplicaDriver.Configuration()
         configuration.core.electionTimeout = 250
         configuration.core.heartbeatInterval = 50
-        configuration.core.appendBytesMax = pick(isHot ? [8_192] : [120, 1_000, 8_192])
+        configuration.core.appendBytesMax = pick(isHot || options.pausesOften ? [8_192] : [120, 1_000, 8_192])
         configuration.core.inflightMessagesMax = pick(isHot || options.deletesInBulk ? [64] : [1, 3, 64])
         configuration.core.memoryBytesMax = pick([0, 2_000, 1 << 20])
         // What waits must be done with in bounded time, so a group that takes one entry at a time takes little in.

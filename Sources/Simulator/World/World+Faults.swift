@@ -7,7 +7,7 @@ internal import RaftLog
 extension World {
     mutating func fault() throws {
         guard !isHealed else { return }
-        queue.schedule(.fault, at: now + UInt64.random(in: 60...600, using: &random))
+        queue.schedule(.fault, at: now + UInt64.random(in: 60...(options.pausesOften ? 6_000 : 600), using: &random))
         guard faults < options.faultsMax else { return }
         faults += 1
         let node = Int.random(in: nodes.indices, using: &random)

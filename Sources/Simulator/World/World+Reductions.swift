@@ -58,6 +58,10 @@ extension World.Options: RunOptions {
             (usesRedis, deletesInBulk, healingTime) = (true, true, 20_000)
             return true
         }
+        if scenario == "paused-gateway" {
+            (usesRedis, pausesOften, faultyTime, healingTime) = (true, true, 30_000, 12_000)
+            return true
+        }
         if scenario == "watch" {
             // The runs without Redis clients have flushes, forced commands and lost groups.
             (watches, usesRedis, healingTime) = (true, seed % 2 == 0, 20_000)

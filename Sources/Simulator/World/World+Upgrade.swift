@@ -17,7 +17,7 @@ extension World {
         let seed = options.seed
         let early: ClusterVersion = seed % 2 == 0 ? .v2 : .v3
         if options.upgrades { return seed % 3 == 0 ? early : seed % 3 == 1 ? .v5 : .v4 }
-        if pairsFaults { return .newest }
+        if pairsFaults || options.pausesOften { return .newest }
         let needsVersion4 = isManaged || options.watches || options.deletesInBulk
         if !needsVersion4, seed % 4 < 2 { return early }
         guard seed % 8 < 4 || options.grows else { return .v4 }

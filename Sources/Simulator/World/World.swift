@@ -29,6 +29,8 @@ public struct World {
         public var usesRedis: Bool = false
         /// Redis clients also delete more than one entry can.
         var deletesInBulk: Bool = false
+        /// Gateways pause often. Other faults are rare, so that they seldom cut a pause short.
+        var pausesOften: Bool = false
         /// A managed host's disk fills under a voter, beside unverified snapshots.
         var stallsVoter: Bool = false
         /// The cluster starts with one host, and shards and disks have sizes.
