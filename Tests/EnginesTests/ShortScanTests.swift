@@ -95,6 +95,26 @@
             }
         }
 
+        @Test func onlyACursorThatHasReadFromDiskIsCostlyToKeep() throws {
+            try withTemporaryDirectory { directory in
+                let (engine, family) = (try RocksDBEngine(path: directory), FamilyID(2))
+                try engine.createFamily(family)
+                var batch = WriteBatch()
+                batch.put(family, key: [7], value: [])
+                try engine.write(batch, durability: .synced)
+                try engine.compact()
+                try engine.close()
+                let reopened = try RocksDBEngine(path: directory)
+                let snapshot = try reopened.snapshot()
+                for isCostly in [true, false] {
+                    let cursor = try snapshot.cursor(family, lower: [0], upper: [255], reverse: false)
+                    #expect(try cursor.next { key, _ in key[0] } == 7 && cursor.isCostlyToKeep == isCostly)
+                }
+                snapshot.close()
+                try reopened.close()
+            }
+        }
+
         @Test func anIdleIteratorReleasesItsSnapshotAndTheDatabase() throws {
             try withTemporaryDirectory { directory in
                 let (engine, family) = (try RocksDBEngine(path: directory), FamilyID(2))
