@@ -61,7 +61,7 @@ def scan_range_is_complete_on_any_node_during_migration_and_failover(engine):
 @check(["rocksdb"])
 def scan_of_small_values_beside_large_ones_needs_little_memory(engine):
     """A shard's last small value shares a block with its first large one."""
-    with ManagedCluster(engine, hosts=1, shards=64).up() as cluster:
+    with ManagedCluster(engine, hosts=1, shards=64, flags=["--cache-size", "64"]).up() as cluster:
         small = sorted((f"a{{{number}}}", "x") for number in range(64))
         cluster.put_many(small)
         for key, _ in small:

@@ -95,23 +95,28 @@
             }
         }
 
-        @Test func onlyACursorThatHasReadFromDiskIsCostlyToKeep() throws {
+        /// Each small row shares a block with a large one. A compressed block is small on disk.
+        @Test func cursorsBecomeCostlyOnceTheirBlocksExceedTheCache() throws {
             try withTemporaryDirectory { directory in
                 let (engine, family) = (try RocksDBEngine(path: directory), FamilyID(2))
+                let count = EngineTuning().blockCacheBytes / (4 << 20) + 4
                 try engine.createFamily(family)
-                var batch = WriteBatch()
-                batch.put(family, key: [7], value: [])
-                try engine.write(batch, durability: .synced)
-                try engine.compact()
-                try engine.close()
-                let reopened = try RocksDBEngine(path: directory)
-                let snapshot = try reopened.snapshot()
-                for isCostly in [true, false] {
-                    let cursor = try snapshot.cursor(family, lower: [0], upper: [255], reverse: false)
-                    #expect(try cursor.next { key, _ in key[0] } == 7 && cursor.isCostlyToKeep == isCostly)
+                for number in 0..<UInt8(count) {
+                    var batch = WriteBatch()
+                    batch.put(family, key: [number, 0], value: [])
+                    batch.put(family, key: [number, 1], value: [UInt8](repeating: 0, count: 4 << 20))
+                    try engine.write(batch, durability: .buffered)
                 }
+                try engine.compact()
+                let snapshot = try engine.snapshot()
+                var cursors = try (0..<UInt8(count)).map {
+                    try snapshot.cursor(family, lower: [$0, 0], upper: [$0, 1], reverse: false)
+                }
+                for cursor in cursors { #expect(try cursor.next { key, _ in key[1] } == 0) }
+                #expect(cursors.first?.isCostlyToKeep == false && cursors.last?.isCostlyToKeep == true)
+                cursors = []
                 snapshot.close()
-                try reopened.close()
+                try engine.close()
             }
         }
 

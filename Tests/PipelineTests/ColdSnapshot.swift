@@ -1,6 +1,6 @@
 import Engines
 
-/// A snapshot whose cursors become costly to keep, as RocksDB's do when they read from disk.
+/// A snapshot whose cursors become costly to keep, as RocksDB's do when their blocks exceed the cache.
 final class ColdSnapshot: ReadSnapshot, @unchecked Sendable {
     final class Disk {
         let rowsPerRead: Int

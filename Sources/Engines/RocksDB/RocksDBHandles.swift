@@ -45,6 +45,9 @@
             self.space = space
         }
 
+        /// Only blocks that iterators hold can take the cache beyond its capacity.
+        var isCacheOverfull: Bool { rocksdb_cache_get_usage(cache) > rocksdb_cache_get_capacity(cache) }
+
         /// An integer property of a family, or 0.
         func property(_ name: String, of family: RocksFamily) -> UInt64 {
             var value: UInt64 = 0

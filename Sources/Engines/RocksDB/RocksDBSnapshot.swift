@@ -155,9 +155,9 @@
         private let reverse: Bool
         private let contents: CursorContents
         @exclusivity(unchecked) private(set) var valueBytesRead = 0
-        /// It has read from disk, which may leave it with large blocks beyond the cache's capacity.
+        /// It has met no error, and has not read from disk, which may leave it with large blocks beyond the cache's capacity.
+        @exclusivity(unchecked) private var isReusable: Bool = true
         @exclusivity(unchecked) private(set) var isCostlyToKeep: Bool = false
-        @exclusivity(unchecked) private var hasFailed: Bool = false
         @exclusivity(unchecked) private var isPositioned: Bool = false
         @exclusivity(unchecked) private var isFinished: Bool
 
@@ -178,7 +178,7 @@
             iterator = source.raw
         }
 
-        deinit { if !isCostlyToKeep, !hasFailed, source.origin != nil { owner.keep(source, of: family) } }
+        deinit { if isReusable, source.origin != nil { owner.keep(source, of: family) } }
 
         /// A key's block has its value too, which was read with it; this copies nothing.
         private func value() -> UnsafeRawBufferPointer {
@@ -225,7 +225,11 @@
             case (true, true): if rocksdb_iter_valid(iterator) != 0 { rocksdb_iter_prev(iterator) }
             }
             isPositioned = true
-            if flotilla_rocksdb_blocks_read() != blocksBefore { isCostlyToKeep = true }
+            if flotilla_rocksdb_blocks_read() != blocksBefore {
+                isReusable = false
+                // Without an upper bound, blocks are not cached.
+                if !isCostlyToKeep { isCostlyToKeep = upper == nil || database.isCacheOverfull }
+            }
             var key: UnsafeRawBufferPointer?
             if rocksdb_iter_valid(iterator) != 0 {
                 var count: Int = 0
@@ -234,7 +238,7 @@
                 do throws(EngineError) {
                     try rocksCall("reading a range") { rocksdb_iter_get_error(iterator, $0) }
                 } catch {
-                    hasFailed = true
+                    isReusable = false
                     throw error
                 }
                 isFinished = true

@@ -27,7 +27,7 @@ extension GroupReader {
         }
     }
 
-    /// One page of several shards, in key order. From the cache, it reads one row of each shard and one for each pair.
+    /// One page of several shards, in key order. It usually reads one row of each shard and one for each pair.
     package func scan(_ shards: [ShardID], start: [UInt8], end: [UInt8], limit: Int, keysOnly: Bool, bytesMax: Int)
         throws(EngineError) -> Result<ScanPage, KeyRefusal>
     {
