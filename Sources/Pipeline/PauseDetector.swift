@@ -10,9 +10,15 @@ package final class PauseDetector: Sendable {
     private struct Pause {
         var (start, end): (UInt64, UInt64) = (0, 0)
         var ticksLeft: Int = 0
+        /// With the settling.
+        var nanoseconds: UInt64 = 0
+        /// When the latest pause of `longNanoseconds` or more had settled.
+        var longSettledAt: UInt64 = 0
     }
 
     package static let tickMilliseconds: UInt64 = 200
+    /// The deadline of a forwarded command.
+    static let longNanoseconds: UInt64 = 10_000_000_000
     /// The shortest pause.
     private static let nanosecondsMin: UInt64 = 2_000_000_000
     /// Counted in ticks, so that a process that wakes slowly still has time to read.
@@ -39,7 +45,11 @@ package final class PauseDetector: Sendable {
                 settledAt.store(.max, ordering: .relaxed)
             } else if pause.ticksLeft > 0 {
                 pause.ticksLeft -= 1
-                if pause.ticksLeft == 0 { settledAt.store(now + 1, ordering: .relaxed) }
+                if pause.ticksLeft == 0 {
+                    pause.nanoseconds = now - pause.start
+                    if pause.nanoseconds >= Self.longNanoseconds { pause.longSettledAt = now + 1 }
+                    settledAt.store(now + 1, ordering: .relaxed)
+                }
             }
             tickDeadline.store(now + Self.nanosecondsMin, ordering: .releasing)
             return now > deadline ? now - deadline + Self.nanosecondsMin : nil
@@ -58,5 +68,8 @@ package final class PauseDetector: Sendable {
 
     package func isSettling(now: UInt64) -> Bool { mayPrecedePause(now, now: now) }
 
-    var latestStart: UInt64 { latest.withLock { $0.start } }
+    /// The length of the latest pause that has settled.
+    var latestNanoseconds: UInt64 { latest.withLock { $0.nanoseconds } }
+
+    func precedesLongPause(_ time: UInt64) -> Bool { latest.withLock { time < $0.longSettledAt } }
 }

@@ -1,5 +1,6 @@
 """A host that resumes from a pause executes nothing for clients that have given up meanwhile."""
 
+import os
 import signal
 import socket
 import time
@@ -9,6 +10,7 @@ import grpc
 
 from auth_cluster import SecureHosts
 from checks import check
+from freezing import freeze
 from gateway_checks import expect
 from harness import require, wait_for
 from managed_cluster import one_host
@@ -69,6 +71,31 @@ def paused_host_drops_the_writes_of_closed_clients(engine):
         # Longer than the gateway waits between two attempts.
         time.sleep(0.3)
         expect(waiting.ask("KEYS", "late:*"), ("*",))
+
+
+@check(["rocksdb"], waits=True)
+def paused_host_drops_the_rest_of_a_flush(engine):
+    """The keys of database 1 are read after the settling. The replica's pauses are too short for it to notice."""
+    with one_host(engine, flags=["--resp-flush"]).up() as cluster:
+        flushing, other = Line(cluster.host.resp_port), Line(cluster.host.resp_port)
+        expect(other.ask("SELECT", 1), b"+OK")
+        writable(other)
+        replica = cluster.host.replica(100)
+        replica.signal(signal.SIGSTOP)
+        flushing.send("FLUSHALL")
+        time.sleep(0.1)
+        freeze(cluster.host.pid)
+        try:
+            replica.signal(signal.SIGCONT)
+            flushing.socket.shutdown(socket.SHUT_WR)
+            time.sleep(PAUSE_SECONDS)
+            replica.signal(signal.SIGSTOP)
+        finally:
+            os.kill(cluster.host.pid, signal.SIGCONT)
+        expect(other.ask("PING"), b"+PONG")
+        replica.signal(signal.SIGCONT)
+        require(flushing.answer().startswith(b"-"), "the flush has succeeded")
+        expect(other.ask("GET", "probe"), b"$1")
 
 
 @check(["rocksdb"], waits=True)

@@ -98,15 +98,21 @@ import Testing
         #expect(try other.run() == [] && other.run("EXISTS z") == [state == "waits" && pause == 3_000 ? "1" : "0"])
     }
 
-    @Test func aWriteThatIsSentAfterALongPauseIsNotOverdue() throws {
-        try client.block("BLPOP jobs 0")
-        node.advance(milliseconds: 11_000)
-        for _ in 0..<3 { node.pauses.tick(now: node.nanoseconds) }
-        node.advance(milliseconds: 1)
+    /// The connection's next turn comes 15 s after the last pause.
+    @Test(arguments: [([3_000], "OK"), ([11_000], "TRYAGAIN"), ([11_000, 3_000], "TRYAGAIN"), ([6_000, 6_000], "OK")])
+    func onlyInputFromBeforeALongPauseIsOverdue(pauses: [Int], reply: String) throws {
+        try client.block("BLPOP jobs 0|SET z early")
+        for pause in pauses {
+            node.advance(milliseconds: UInt64(pause))
+            for _ in 0..<75 {
+                node.pauses.tick(now: node.nanoseconds)
+                node.advance(milliseconds: PauseDetector.tickMilliseconds)
+            }
+        }
         client.send("SET z fresh")
         try other.run("RPUSH jobs 1")
         client.timer.take()?.fire()
-        #expect(try client.run() == ["jobs 1", "OK"])
+        #expect(try codes(client.run()) == ["jobs", reply, "OK"])
     }
 
     @Test func queuedPublicationsWaitForTheSettling() throws {

@@ -17,6 +17,7 @@ package struct CommandInput {
     private var backlog: Deque<[UInt8]> = []
     private var chunksLeft: Int = 0
     package private(set) var backlogBytes: Int = 0
+    private(set) var receivedBytes: Int = 0
 
     package var heldBytes: Int {
         let undecoded = backlogBytes + decoder.heldBytes
@@ -32,6 +33,7 @@ package struct CommandInput {
     package mutating func beginTurn() { chunksLeft = Self.chunksPerTurn }
 
     package mutating func append(_ bytes: UnsafeRawBufferPointer) {
+        receivedBytes += bytes.count
         guard !backlog.isEmpty || isDecoderFull else { return decoder.receive(bytes) }
         backlogBytes += bytes.count
         if backlog.last?.count ?? .max > Self.chunkBytes - bytes.count { backlog.append([]) }

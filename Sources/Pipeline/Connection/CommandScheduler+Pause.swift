@@ -8,52 +8,63 @@ internal import Keyspace
 /// by then, they are refused. Otherwise they execute, and their age counts from the start of the pause.
 extension CommandScheduler {
     struct PauseState {
-        var isHolding: Bool = false
+        /// Commands that were waiting at `time`.
+        struct Backlog {
+            let time: UInt64
+            /// Later input is not part of it. In `CommandInput.receivedBytes`.
+            let inputEnd: Int
+        }
+
+        /// What an earlier turn has left. The next turn may follow the settling.
+        var left: Backlog?
+        var held: Backlog?
         var hasTimer: Bool = false
         /// The time of EOF, in `PipelineHost.nanoseconds`.
         var closedAt: UInt64 = 0
-        /// The end of an earlier turn that left input or queued commands. Their next turn may follow the settling.
-        var busyAt: UInt64?
         /// For how long the commands of the next round may have waited.
         var heldNanoseconds: UInt64 = 0
-        /// The remaining input is older than a command's deadline.
-        var isOverdue: Bool = false
+        /// The input before this offset is older than a command's deadline.
+        var overdueInputEnd: Int?
         /// So are the commands below this number. One that is running may return to the queue.
         var overdueEnd: Int = 0
+
+        var isHolding: Bool { held != nil }
+        var isOverdue: Bool { overdueInputEnd != nil }
     }
 
     private static let pollMilliseconds: UInt64 = 50
-    /// The deadline of a forwarded command.
-    static let heldNanosecondsMax: UInt64 = 10_000_000_000
     static let pausedReply: RESPValue = .error("TRYAGAIN \(KvError.paused.message)")
 
     /// Returns true if no command may start yet.
     func holdsCommands(now: UInt64) -> Bool {
         let pauses = pipeline.pauses
-        if let time = pause.busyAt.take(), pauses.mayPrecedePause(time, now: now) { pause.isHolding = true }
+        if let left = pause.left.take(), pause.held == nil, pauses.mayPrecedePause(left.time, now: now) {
+            pause.held = left
+        }
         guard presence == .open else {
-            if exchange(&pause.isHolding, with: false) || pauses.mayPrecedePause(pause.closedAt, now: now) {
+            if pause.held.take() != nil || pauses.mayPrecedePause(pause.closedAt, now: now) {
                 refuseUnstarted(with: Self.pausedReply)
             }
             return false
         }
         guard pauses.isSettling(now: now) else {
-            if exchange(&pause.isHolding, with: false) { release(after: now - min(now, pauses.latestStart)) }
+            if let held = pause.held.take() { release(held) }
             if replies.firstNumber < pause.overdueEnd { refuseOverdueWrites() }
             return false
         }
-        pause.isHolding = true
+        // The rest of a large pipeline may still be in the socket when the settling ends.
+        pause.held = PauseState.Backlog(time: pause.held?.time ?? now, inputEnd: .max)
         if let mailbox, !exchange(&pause.hasTimer, with: true) {
             pipeline.host.after(milliseconds: Self.pollMilliseconds) { mailbox.add(.pauseTimer) }
         }
         return true
     }
 
-    private func release(after nanoseconds: UInt64) {
+    private func release(_ held: PauseState.Backlog) {
         guard caller.isKnownToWait else { return refuseUnstarted(with: Self.pausedReply) }
-        (pause.heldNanoseconds, pause.isOverdue) = (nanoseconds, nanoseconds >= Self.heldNanosecondsMax)
-        guard pause.isOverdue else { return }
-        pause.overdueEnd = replies.nextNumber
+        pause.heldNanoseconds = pipeline.pauses.latestNanoseconds
+        guard pipeline.pauses.precedesLongPause(held.time) else { return }
+        (pause.overdueInputEnd, pause.overdueEnd) = (held.inputEnd, replies.nextNumber)
         for number in publications.removeWaiting() { replies.finish(number, Self.pausedReply) }
     }
 
@@ -68,9 +79,16 @@ extension CommandScheduler {
     /// has closed.
     package func noteReading(_ isReading: Bool) {
         let isBusy = queue.count + publications.count > 0 || parked != nil || !input.isEmpty || !isReading
-        pause.busyAt = isBusy ? pause.busyAt ?? pipeline.host.nanoseconds : nil
+        if isBusy { noteBacklog(now: pipeline.host.nanoseconds) } else { pause.left = nil }
         caller.isKnownToWait = isReading && presence == .open
         if !isReading, pause.isHolding { refuseUnstarted(with: Self.pausedReply) }
+    }
+
+    /// While its client reads no replies, a connection has turns without `holdsCommands`.
+    private func noteBacklog(now: UInt64) {
+        let pauses = pipeline.pauses
+        if let left = pause.left, pauses.mayPrecedePause(left.time, now: now), !pauses.isSettling(now: now) { return }
+        pause.left = PauseState.Backlog(time: pause.left?.time ?? now, inputEnd: input.receivedBytes)
     }
 
     /// Refuses the commands behind a slow one, which could undo what their client has written since it gave up.

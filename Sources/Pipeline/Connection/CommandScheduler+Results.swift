@@ -151,7 +151,7 @@ extension CommandScheduler {
                 perform(.done(.failure(.unreadResponses)), after: start)
             case .ask(let wave):
                 let now = pipeline.host.nanoseconds
-                let isLate = caller.hasGivenUp(onCommandFrom: start, now: now) || pipeline.isOverdue(since: start)
+                let isLate = pipeline.isLate(stepAfter: start, of: caller)
                 for index in wave {
                     let done: @Sendable (Result<CommandOutcome, KvError>) -> Void = { result in
                         perform(state.withLock { $0.heard(result, of: index) }, after: now)

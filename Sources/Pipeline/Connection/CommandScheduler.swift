@@ -119,13 +119,14 @@ package final class CommandScheduler {
         // The result of WATCH or AUTH changes the meaning of the next command.
         guard replies.running == 0 || !isExclusive else { return nil }
         if let deferred = input.deferred.take() { return parse(deferred) }
+        if let end = pause.overdueInputEnd, input.receivedBytes - input.heldBytes >= end { pause.overdueInputEnd = nil }
         if let key = input.nextGet(startsRun: conversation.takesGetsPlainly) {
             words = [Self.get, key]
             return (conversation.decodeGet(key), false)
         }
         do throws(ProtocolError) {
             guard let next = try input.nextCommand(isAuthenticated: conversation.isKnown) else {
-                if input.backlogBytes == 0 { pause.isOverdue = false }
+                if input.backlogBytes == 0 { pause.overdueInputEnd = nil }
                 isEnding = presence != .open && input.backlogBytes == 0
                 return nil
             }

@@ -30,13 +30,15 @@ extension RequestPipeline {
     /// unless the write is overdue. Its deadline does not show that if the pause found it in a queue.
     func isHeldByPause(_ request: Request) -> Bool {
         guard !request.isRead, precedesPause(request) else { return false }
-        return !request.caller.isKnownToWait || isSettling() || isOverdue(since: request.start)
+        return !request.caller.isKnownToWait || isSettling()
+            || host.nanoseconds >= request.start + PauseDetector.longNanoseconds
     }
 
-    /// Whether a pause has taken a write past its deadline.
-    func isOverdue(since start: UInt64) -> Bool {
+    /// Whether a command of many steps must send no further write. `start` is the time of its previous step.
+    package func isLate(stepAfter start: UInt64, of caller: Caller) -> Bool {
         let now = host.nanoseconds
-        return pauses.mayPrecedePause(start, now: now) && now >= start + CommandScheduler.heldNanosecondsMax
+        return caller.hasGivenUp(onCommandFrom: start, now: now)
+            || pauses.mayPrecedePause(start, now: now) && (!caller.isKnownToWait || pauses.precedesLongPause(start))
     }
 
     /// A write that is forwarded is also late if the pause was another node's, and its client has given up.

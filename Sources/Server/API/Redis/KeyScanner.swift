@@ -4,6 +4,7 @@ internal import FlotillaPipeline
 internal import FlotillaRESP
 internal import FlotillaSharding
 internal import Keyspace
+internal import RaftHost
 internal import RaftLog
 
 /// Commands that page through a database: all its shards on a proxy, and this group's shards in cluster mode.
@@ -54,9 +55,16 @@ struct KeyScanner {
     }
 
     /// Makes one pass over the keys, so keys that are written meanwhile may remain.
-    func deleteAll() async throws {
+    ///
+    /// - Parameter stepStart: of the command, or of its latest delete.
+    func deleteAll(stepStart: inout UInt64) async throws {
+        func beginStep() throws(KvError) {
+            let previous = exchange(&stepStart, with: HostClock.nanoseconds())
+            if service.pipeline.isLate(stepAfter: previous, of: caller) { throw .dropped }
+        }
         if forwards {
             return try await forEachPage(of: shards()) { keys in
+                try beginStep()
                 // The silent command needs cluster version 4, as notifications do.
                 if service.notifier.flags.isEmpty {
                     _ = try await run(.delete(), on: keys)
@@ -68,7 +76,10 @@ struct KeyScanner {
         }
         for shard in try await shards() {
             var last: [UInt8]? = []
-            while let key = last { last = try await page(.clear(shard, after: key)).keys.last }
+            while let key = last {
+                try beginStep()
+                last = try await page(.clear(shard, after: key)).keys.last
+            }
         }
     }
 

@@ -151,8 +151,9 @@ final class ServerCommandHandler: Sendable {
             guard service.backend.options.respFlush else {
                 return .error("NOPERM flushing is disabled; start the node with --resp-flush to allow it")
             }
+            var stepStart = HostClock.nanoseconds()
             for database in all && service.isStandalone ? RedisDatabase.standalone : [database] {
-                try await KeyScanner(service, caller, database).deleteAll()
+                try await KeyScanner(service, caller, database).deleteAll(stepStart: &stepStart)
             }
             return .ok
         }
