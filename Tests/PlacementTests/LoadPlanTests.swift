@@ -42,6 +42,14 @@ import Testing
         #expect(LoadPlan(map([1, 1, 2]), sizes: sizes([100, 30, 0]), within: 0.2).moves == [move(1, 1, 2)])
     }
 
+    @Test(arguments: [(4, 0), (30, 20)]) func smallShardsMoveOnlyIfTogetherTheyMatter(percent: UInt64, movesMin: Int) {
+        let small = [UInt64](repeating: percent, count: 29)
+        var map = map([1] + small.map { _ in 1 } + [2])
+        map.pinned = [0]
+        let plan = LoadPlan(map, sizes: sizes([29 * (100 - percent)] + small), within: 0.2)
+        #expect(plan.moves.count >= movesMin && plan.moves.isEmpty == (movesMin == 0))
+    }
+
     @Test func pinnedShardsAndThoseOnTheMoveStay() {
         var map = map([1, 1, 1, 2])
         map.pinned = [0]

@@ -103,6 +103,16 @@ private struct LoadBalance {
         return giving > taking * (1 + margin) ? size * (giving - taking) : 0
     }
 
+    /// Every migration freezes its shard. Small shards stay if even together they are within the margin of their group.
+    private func worthMoving(from gid: GroupID, except moved: Set<ShardID>) -> [(shard: ShardID, size: Double)] {
+        let shards = (movable[gid] ?? []).filter { !moved.contains($0) }.map {
+            (shard: $0, size: sizes[$0, default: 0])
+        }
+        let bound = margin * groupSizes[gid, default: 0]
+        let small = shards.reduce(0) { $0 + ($1.size < bound ? $1.size : 0) }
+        return small < bound ? shards.filter { $0.size >= bound } : shards
+    }
+
     /// The score is the gain divided by the number of copies. Of equal moves, the smaller shard wins.
     func bestShardMove(after earlier: [PlannedMove], _ allows: (PlannedMove, [PlannedMove]) -> Bool)
         -> (move: PlannedMove, score: Double, size: Double)?
@@ -110,7 +120,7 @@ private struct LoadBalance {
         var best: (move: PlannedMove, score: Double, size: Double)?
         let moved = Set(earlier.map(\.shard))
         for source in open {
-            let shards = (movable[source] ?? []).filter { !moved.contains($0) }.map { ($0, sizes[$0, default: 0]) }
+            let shards = worthMoving(from: source, except: moved)
             guard let old = layout.bins[source], !shards.isEmpty else { continue }
             for target in open {
                 guard let new = layout.bins[target], new.count == old.count else { continue }
