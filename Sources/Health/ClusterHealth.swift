@@ -31,6 +31,7 @@ package struct ClusterHealth: Sendable {
         for group in groups where !observation.awaitsInit {
             found += GroupDiagnosis(group: group, observation: observation, judgesLag: earlier != nil).problems
         }
+        observation.hosts?.markEffectsOfOutages(in: &found)
         problems = HealthProblem.Severity.allCases.flatMap { severity in found.filter { $0.severity == severity } }
     }
 

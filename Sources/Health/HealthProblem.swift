@@ -45,6 +45,8 @@ package struct HealthProblem: Sendable, Equatable, Encodable {
     /// The cause.
     package let problem: String
     package let remedy: String
+    /// The subject of the `hostDown` problem that explains this one.
+    package var causedBy: String?
 
     init(_ kind: Kind, _ subject: String, _ problem: String, remedy: String, group: GroupID? = nil) {
         func bounded(_ text: String) -> String { String(decoding: text.utf8.prefix(Self.textBytesMax), as: UTF8.self) }

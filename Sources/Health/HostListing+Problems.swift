@@ -11,6 +11,22 @@ extension HostListing {
             + backupProblems(now: now)
     }
 
+    /// A host that is down makes each of its replicas unready, and each of their groups wait.
+    func markEffectsOfOutages(in problems: inout [HealthProblem]) {
+        for host in overview.hosts {
+            guard let cause = outageProblems(of: host).first, cause.kind == .hostDown else { continue }
+            for (index, problem) in problems.enumerated() {
+                let isEffect =
+                    switch problem.kind {
+                    case .replicaUnready: host.replicas.contains { problem.subject.hasPrefix($0.address + " ") }
+                    case .placementWaiting: problem.problem.contains(" on \(host.address) ")
+                    default: false
+                    }
+                if isEffect { problems[index].causedBy = cause.subject }
+            }
+        }
+    }
+
     private func directoryProblems(of host: HostOverview.Host) -> [HealthProblem] {
         (host.setAside ?? []).map { Self.setAside($0, on: "host \(host.address)") }
     }

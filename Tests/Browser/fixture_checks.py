@@ -188,11 +188,24 @@ def overview_counts_hosts_and_names_the_last_backup(browser):
 
 
 @check
+def overview_lists_a_host_that_is_down_once(browser):
+    down = {"kind": "hostDown", "severity": "degraded", "subject": "host db3", "problem": "it is down", "remedy": "go"}
+    effects = [{**down, "kind": "replicaUnready", "subject": f"group {gid}", "problem": "unreachable",
+                "causedBy": "host db3"} for gid in (100, 101)]
+    with Fixture(ticking=False) as fixture:
+        fixture.cluster.problems = lambda: [down, *effects]
+        open_page(browser, fixture.url, "overview")
+        has(browser, ".problems li:only-child", "Effects: group 100, group 101: unreachable")
+        clean(browser)
+
+
+@check
 def hosts_page_shows_waits_as_text(browser):
     with Fixture(ticking=False) as fixture:
         open_page(browser, fixture.url, "hosts")
         for wanted in ["<b>east</b>", "draining", "member, leader", "group 100 (waiting): no spare host",
-                       "12 connections on 3 reporting hosts, commands 300/s", "GET"]:
+                       "12 connections on 3 reporting hosts, commands 300/s", "GET",
+                       "1.00 GiB of 2.00 GiB", "137%", "300 MiB", "0.5.0"]:
             has(browser, "#panel", wanted)
         clean(browser)
 

@@ -293,6 +293,8 @@ class Cluster:
         if path == "/api/hosts":
             replica = {"groupId": 100, "id": 0, "address": "db1:5004", "state": "member", "leader": True, "engine": "lmdb"}
             host = {"id": "5f0c", "address": "db1:5000", "zone": "<b>east</b>", "status": "draining", "replicas": [replica]}
+            host["usage"] = {"version": "0.5.0", "diskBytes": 2 << 30, "diskFreeBytes": 1 << 30, "cpuPercent": 137,
+                             "memoryBytes": 300 << 20}
             wait = {"subject": "group 100", "text": "no spare host", "waiting": True}
             return {"managed": True, "overview": {"hosts": [host], "activities": [wait], "paused": False, "ready": True,
                                                   "settings": {"replicas": 3, "replaceAfterSeconds": 600}}}

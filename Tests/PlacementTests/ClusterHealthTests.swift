@@ -80,6 +80,15 @@ extension ModelCluster {
         #expect(cluster.problems() == [.replicaUnready, .placementWaiting])
     }
 
+    @Test mutating func aHostThatIsDownCausesTheProblemsOfItsReplicas() {
+        cluster.down = ["h2"]
+        cluster.adjust = { status, _ in status.isShortOfSpace = status.gid == 100 && status.id == 0 }
+        cluster.run(10)
+        let causes = Dictionary(grouping: cluster.health().problems, by: \.causedBy).mapValues { Set($0.map(\.kind)) }
+        #expect(causes["host h2:5000"] == [.replicaUnready, .placementWaiting])
+        #expect(causes[nil]?.isSuperset(of: [.hostDown, .diskFull]) == true && causes.count == 2)
+    }
+
     @Test mutating func anAdditionalLearnerIsNoProblem() throws {
         cluster.catchesUp = false
         cluster.adjust = { status, _ in if status.id == 3 { status.role = .learner } }

@@ -10,16 +10,18 @@ package struct ProcessStat: Sendable {
     /// The CPU time of the descendants that have exited.
     package let exitedTicks: Int
     package let parent: Int32
+    package let residentPages: Int
 
     /// Returns `nil` if the process is gone.
     package init?(_ id: Int32) {
         // The fields after the name begin with the state and the parent.
         let fields = procText("/proc/\(id)/stat").utf8.split(separator: UInt8(ascii: ")")).last?
             .split(separator: UInt8(ascii: " ")).map { Substring($0) }
-        guard let fields, fields.count > 14, let parent = Int32(fields[1]) else { return nil }
+        guard let fields, fields.count > 21, let parent = Int32(fields[1]) else { return nil }
         let times = fields[11...14].map { Int($0) ?? 0 }
         (self.id, self.parent, isZombie) = (id, parent, fields[0] == "Z")
         (ticks, exitedTicks) = (times[0] + times[1], times[2] + times[3])
+        residentPages = Int(fields[21]) ?? 0
     }
 
     /// The process, followed by its descendants.

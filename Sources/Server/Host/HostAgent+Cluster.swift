@@ -195,6 +195,8 @@ extension HostAgent {
         (report.starts, report.isStarting) = (directory.savedStarts, isStarting)
         report.freeBytes = diskFreeBytes(directory.path) ?? .max
         report.replicas = replicas.mapValues(\.report)
+        report.usage = usageMeter.measure(
+            directory: directory.path, children: replicas.values.compactMap(\.processID), now: monotonicTime())
         report.replicasPath = URL(filePath: directory.replicasPath).path
         // Directories that are set aside, or that the supervisor has not examined yet.
         for name in directoryEntries(directory.replicasPath) ?? []

@@ -24,6 +24,7 @@ package actor HostAgent {
     private var firstGroupHandler: (@Sendable () -> Void)?
     var directory: HostDirectory
     var contact: ClusterContact = ClusterContact()
+    var usageMeter: UsageMeter = UsageMeter()
     private(set) var replicas: [String: ReplicaProcess] = [:]
     /// The revision of the registry that `replicas` reflects.
     private(set) var appliedRevision: UInt64?

@@ -37,6 +37,7 @@ final class ReplicaProcess {
     }
 
     var isRunning: Bool { running?.process.child.isRunning == true }
+    var processID: Int32? { running?.process.child.id }
     var hasDirectory: Bool {
         fileExists("\(path)/\(NodeDirectory.identityName)") || EngineConversion(path).isUnfinished
     }

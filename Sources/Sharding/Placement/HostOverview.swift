@@ -16,6 +16,8 @@ package struct HostOverview: Sendable, Equatable, Codable {
         package var replicas: [Replica]
         /// The paths of replica directories that only the operator deletes. Absent if there are none.
         package let setAside: [String]?
+        /// Absent while the host is down.
+        package var usage: HostReport.Usage?
     }
 
     package struct Replica: Sendable, Equatable, Codable {

@@ -23,6 +23,20 @@ package struct HostReport: Sendable, Equatable, Codable {
         package init(_ condition: Condition, engine: String) { (self.condition, self.engine) = (condition, engine) }
     }
 
+    /// For people. Placement does not depend on it.
+    package struct Usage: Sendable, Equatable, Codable {
+        package var version: String
+        /// Of the file system with the host's directory.
+        package var diskBytes: UInt64?
+        package var diskFreeBytes: UInt64?
+        /// Of the host and its replicas since the previous report. One busy core is 100.
+        package var cpuPercent: Int?
+        /// The resident memory of these processes, with mapped files.
+        package var memoryBytes: UInt64 = 0
+
+        package init(version: String) { self.version = version }
+    }
+
     package var id: HostID
     package var address: String
     /// The host's earlier address, from `--moved`.
@@ -41,6 +55,8 @@ package struct HostReport: Sendable, Equatable, Codable {
     package var replicas: [String: Replica] = [:]
     /// The directory that holds them; `nil` from release 0.3.0.
     package var replicasPath: String?
+    /// `nil` before release 0.5.0.
+    package var usage: Usage?
     /// The registry that `init` made, until the controller has stored it.
     package var seed: HostRegistry?
 

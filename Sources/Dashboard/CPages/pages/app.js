@@ -5,7 +5,7 @@ import { banners, drawBanners } from "./banners.js";
 import { Feed } from "./feed.js";
 import { clock, duration } from "./format.js";
 import { Samples } from "./history.js";
-import { severityMarks } from "./problems.js";
+import { causes, severityMarks } from "./problems.js";
 import { address, onRoute, pageNames, route } from "./route.js";
 import { Session } from "./session.js";
 import { tickTimes, useClock } from "./times.js";
@@ -95,7 +95,7 @@ function drawFrame() {
     : stale ? `old data, ${clock(data.status.collectedAt)}`
       : `${feed.way === "polling" ? "polled" : "live"}, ${since} old`);
   if (!data) return;
-  const count = data.problems.filter((problem) => problem.severity !== "warning").length;
+  const count = causes(data.problems).filter((problem) => problem.severity !== "warning").length;
   const title = tabs.find((tab) => tab.id === `tab-${shown.name}`).textContent;
   const prefix = stale ? "(old) " : count > 0 ? `(${count}) ` : "";
   if (document.title !== `${prefix}${title} · Flotilla`) document.title = `${prefix}${title} · Flotilla`;

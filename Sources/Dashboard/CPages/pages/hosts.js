@@ -1,7 +1,7 @@
 // Managed hosts, their replicas, and the progress of placement.
 
 import { attr, el, keyed, show, text } from "./dom.js";
-import { duration, plural, rate } from "./format.js";
+import { bytes, duration, plural, rate, unknown } from "./format.js";
 import { commandColumns } from "./group.js";
 import { Table } from "./table.js";
 
@@ -9,6 +9,12 @@ const statusMarks = { up: "ok-text", down: "error-text", dead: "error-text" };
 
 function column(id, label, value, more = {}) {
   return { id, label, value, text: (row) => (value(row) === "" ? "–" : value(row) ?? "–"), ...more };
+}
+
+function usageColumn(id, label, value, format, more = {}) {
+  const known = ({ usage }) => (usage ? value(usage) : undefined);
+  return { id, label, numeric: true, value: known, ...more,
+    text: (host) => (Number.isFinite(known(host)) ? format(host.usage) : unknown) };
 }
 
 export class Hosts {
@@ -25,6 +31,13 @@ export class Hosts {
       column("zone", "Zone", (host) => host.zone),
       column("replicas", "Replicas", (host) => host.replicas.length, { numeric: true }),
       column("leaders", "Leaders", (host) => host.replicas.filter((replica) => replica.leader).length, { numeric: true }),
+      usageColumn("disk", "Disk free", (usage) => usage.diskFreeBytes,
+        (usage) => `${bytes(usage.diskFreeBytes)} of ${bytes(usage.diskBytes)}`),
+      usageColumn("cpu", "CPU", (usage) => usage.cpuPercent, (usage) => `${usage.cpuPercent}%`,
+        { title: () => "The host and its replicas; one busy core is 100%" }),
+      usageColumn("memory", "Memory", (usage) => usage.memoryBytes, (usage) => bytes(usage.memoryBytes),
+        { title: () => "Resident memory of the host and its replicas, with mapped files" }),
+      column("version", "Version", (host) => host.usage?.version, { wideOnly: true }),
       column("redis", "Redis", (host) => host.redisAddress, { wideOnly: true }),
       column("http", "HTTP", (host) => host.httpAddress, { wideOnly: true }),
     ] });
@@ -69,6 +82,7 @@ export class Hosts {
     if (!managed) return text(this.summary, "This cluster has no managed hosts. Topology shows its nodes.");
     const { hosts, activities, settings, paused } = overview;
     text(this.summary, `${plural(hosts.length, "host")}, ${plural(settings.replicas, "replica")} per group. `
+      + (settings.groups ? `At least ${plural(settings.groups, "group")}. ` : "")
       + `A host that is down is replaced after ${duration(settings.replaceAfterSeconds * 1000)}.`
       + (paused ? " Placement is paused." : ""));
     this.hosts.update(hosts);

@@ -3,7 +3,7 @@
 import { attr, el, keyed, show, text } from "./dom.js";
 import { about, bytes, count, duration, exact, ms, plural, rate, unknown } from "./format.js";
 import { Chart } from "./chart.js";
-import { severityMarks, style } from "./problems.js";
+import { causes, severityMarks, style } from "./problems.js";
 import { asText, bytesOf } from "./bytestext.js";
 import { address, change } from "./route.js";
 import { Table } from "./table.js";
@@ -106,19 +106,21 @@ export class Overview {
   }
 
   #drawProblems(data) {
-    const found = data.problems;
+    const found = causes(data.problems);
     const shown = found.slice(0, shownProblems);
     show(this.allWell, data.status.sequence > 0 && found.every((problem) => problem.severity === "warning"));
     keyed(this.problemList, [...shown.entries()], ([index]) => index, () => el("li", {},
-      el("span", { class: "mark", "aria-hidden": "true" }), el("a"), el("div", { class: "muted" })),
+      el("span", { class: "mark", "aria-hidden": "true" }), el("a"), el("div", { class: "muted" }),
+      el("div", { class: "muted" })),
     (node, [, problem]) => {
-      const [mark, cause, remedy] = node.children;
+      const [mark, cause, remedy, effects] = node.children;
       const group = problem.groupId;
       attr(node, "class", style(problem));
       text(mark, severityMarks[style(problem)]);
       text(cause, `${problem.severity}: ${problem.subject}: ${problem.problem}`);
       attr(cause, "href", group === undefined ? null : address("topology", { group, open: group }));
       text(remedy, `Remedy: ${problem.remedy}`);
+      text(effects, problem.effects.length > 0 ? `Effects: ${problem.effects.join(". ")}` : "");
     });
     show(this.moreProblems, found.length > shown.length);
     text(this.moreProblems, `and ${plural(found.length - shown.length, "more problem")}`);

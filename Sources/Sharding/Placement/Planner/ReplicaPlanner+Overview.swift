@@ -42,6 +42,6 @@ extension ReplicaPlanner {
                     leader: views[$0.gid]?.leader.id == $0.id, engine: report?.replicas[$0.name]?.engine,
                     problem: report?.replicas[$0.name]?.problem)
             },
-            setAside: current == nil ? host.diverged : current?.paths { !assigned.contains($0) })
+            setAside: current == nil ? host.diverged : current?.paths { !assigned.contains($0) }, usage: current?.usage)
     }
 }
