@@ -228,7 +228,7 @@ def a_serving_cluster_is_backed_up_and_moves_wait(engine):
                 config = old.query()
                 require(config["hold"]["waiting"] == [{"shard": 0, "to": target}], f"hold: {config['hold']}")
                 require(not config["moves"], f"a move has begun: {config['moves']}")
-                text = old.run("controller", "query").decode()
+                text = old.run("controller", "query", "--by-shard").decode()
                 require(re.search(r"shard 0: .*\(waits to move to group", text), f"query says nothing: {text}")
                 for words in (["controller", "status"], ["group", "status"]):
                     require("waits: moves are held by" in old.cli(*words)[2], f"{' '.join(words)} says nothing")

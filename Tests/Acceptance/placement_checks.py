@@ -78,6 +78,8 @@ def pinned_shards_stay_and_weighed_groups_have_their_part(engine):
         require(owned(config, 100) == [pinned] and config["pinned"] == [pinned], f"{config}")
         require(config["weights"] == {"100": 0, "101": 2, "102": 1}, f"{config}")
         text = cluster.run("controller", "query").decode()
+        require(f"\npinned: {pinned}\n" in text and "group 100 has weight 0" in text, text)
+        text = cluster.run("controller", "query", "--by-shard").decode()
         require(f"shard {pinned}: group 100  (pinned)" in text and "(weight 0)" in text, text)
 
         cluster.run("controller", "unpin", str(pinned))

@@ -29,7 +29,7 @@ RECORDED = Path(harness.ROOT, "Tests/Compatibility/interface.txt")
 ONLINE_COMMANDS = [
     "kv put k v", "kv append k w", "kv get k", "kv cas k vw x", "kv delete key0", "kv put t v --ttl 1h", "kv get t",
     "kv ttl t", "kv scan", "kv batch", "kv txn", "kv sessions", "controller status", "group status --exact",
-    "group member list --gid 100", "controller plan --leave 101", "controller rebalance --dry-run",
+    "group member list --gid 100", "controller plan --leave 101", "controller rebalance --dry-run", "kv locate k",
     "controller pin 0", "controller query", "controller unpin 0", "controller weight 100=1", "controller history",
     "controller moves", "upgrade status", "status", "bench count 10", "bench cluster --count 10 --clients 1",
     "snapshot save --endpoint {node} --out {dir}/snapshot", "kv put k changed",

@@ -77,7 +77,7 @@ package enum SeedProgram: String, CaseIterable {
             guard ["join", "leave", "move", "query", "status"].contains(verb) else {
                 throw UsageError(description: "there is no command \"\(verb)\"")
             }
-            return ["controller", verb] + options + ["--"] + rest.dropFirst()
+            return ["controller", verb] + (verb == "query" ? ["--by-shard"] : []) + options + ["--"] + rest.dropFirst()
         case .groupClient:
             guard let verb = rest.first else { throw UsageError(description: "a command is missing") }
             switch verb {

@@ -16,7 +16,8 @@ package struct KvVerb: AsyncParsableCommand {
             """,
         subcommands: [
             Get.self, Put.self, Append.self, DeleteCommand.self, CompareAndSet.self, Scan.self, Batch.self, Txn.self,
-            TTL.self, WatchCommand.self, ExportCommand.self, ImportCommand.self, HotKeys.self, Sessions.self,
+            TTL.self, LocateCommand.self, WatchCommand.self, ExportCommand.self, ImportCommand.self, HotKeys.self,
+            Sessions.self,
         ])
 
     package init() {}

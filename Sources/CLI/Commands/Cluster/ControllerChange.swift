@@ -13,7 +13,6 @@ protocol ControllerChange {
 }
 extension ControllerVerb.Join: ControllerChange {}
 extension ControllerVerb.Leave: ControllerChange {}
-extension ControllerVerb.Move: ControllerChange { var mayLose: Bool { forceAbort } }
 extension ControllerVerb.GiveUp: ControllerChange { var mayLose: Bool { true } }
 
 extension ControllerChange {

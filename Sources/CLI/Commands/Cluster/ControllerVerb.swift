@@ -12,7 +12,8 @@ struct ControllerVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "controller", abstract: "View the shard map, and migrate shards.",
         subcommands: [
-            Query.self, History.self, Moves.self, Move.self, MovePriorityCommand.self, Pin.self, Unpin.self,
+            QueryCommand.self, History.self, Moves.self, MoveCommand.self, MovePriorityCommand.self, Pin.self,
+            Unpin.self,
             Rebalance.self, Weight.self, Drain.self, Plan.self, GiveUp.self, Status.self,
             ControllerTransferLeaderCommand.self,
         ],
@@ -91,94 +92,6 @@ struct ControllerVerb: AsyncParsableCommand {
         }
     }
 
-    struct Move: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(
-            commandName: "move", abstract: "Migrate a shard to a group, or abort its migration.",
-            discussion: """
-                The source serves the shard during the copy. Requests wait during a short final freeze.
-
-                --abort leaves the shard at its source. Once the shard is frozen, aborting needs a quorum of the \
-                target. If the target is permanently lost, use --force-abort, which is refused while any target \
-                node responds.
-
-                Example:
-                  flotilla controller move 5 101 --wait
-                """)
-        @OptionGroup var cluster: ClusterOptions
-        @Argument var shard: ShardID
-        @Argument(help: "The target group. Omit with --abort or --force-abort.") var gid: GroupID?
-        @Flag(help: "Wait until the migration ends, and print its progress. Ctrl-C does not abort it.") var wait: Bool =
-            false
-        @Flag(help: "Abort the migration if the target has not activated the shard.") var abort = false
-        @Flag(help: "Abort a migration whose target is permanently lost.") var forceAbort = false
-        @Flag(help: "Accept losing data that only the target has: the whole shard, if the source has deleted its copy.")
-        var acceptLoss = false
-
-        func validate() throws {
-            if wait && (abort || forceAbort) {
-                throw ValidationError("--wait does not apply to an abort; leave it out.")
-            }
-            if abort && forceAbort { throw ValidationError("Give --abort or --force-abort, not both.") }
-            if forceAbort && !acceptLoss {
-                throw ValidationError(
-                    """
-                    If the target has activated shard \(shard), its writes since then would be lost, or the whole \
-                    shard if the source has deleted its copy; confirm with --accept-loss, or use --abort.
-                    """
-                )
-            }
-            if acceptLoss && !forceAbort { throw ValidationError("--accept-loss goes with --force-abort.") }
-            if gid != nil && (abort || forceAbort) {
-                throw ValidationError("An abort takes no target group; leave the GID out.")
-            }
-            if gid == nil && !abort && !forceAbort {
-                throw ValidationError("Missing expected argument '<gid>': the group that shard \(shard) moves to.")
-            }
-        }
-
-        private func moveAndWait(to gid: GroupID) async throws {
-            let client = cluster.makeController()
-            let started = try await report { () throws(ClientError) in try await client.move(shard: shard, to: gid) }
-            let config = try await MoveWaiter(cluster: cluster, shard: shard, target: gid).wait(from: started, client)
-            if cluster.format == .json { return try confirmJSON(ConfigOutput(config)) }
-            try StandardOutput.confirm("OK, config \(config.map.number); shard \(shard) is in group \(gid)")
-        }
-
-        func run() async throws {
-            let (shard, forceAbort) = (shard, forceAbort)
-            if let gid, wait { return try await moveAndWait(to: gid) }
-            if let gid {
-                return try await change { (client) throws(ClientError) in
-                    try await client.move(shard: shard, to: gid)
-                } told: { config, _ in
-                    let isThere = config.map.row(shard).map { $0.gid == gid && $0.move == nil } ?? false
-                    return isThere ? "shard \(shard): group \(gid) has it already" : ""
-                }
-            }
-            try await change { (client) throws(ClientError) in
-                try await client.abortMove(of: shard, acceptsLoss: forceAbort)
-            } told: { config, changes in
-                let back = forceAbort ? setbacks(among: changes) : ""
-                guard back.isEmpty else { return back }
-                // Its source had been given up.
-                for case .shards(let shards, .begins) in changes where shards.contains(shard) {
-                    return "shard \(shard): lost"
-                }
-                guard let move = config.map.row(shard)?.move else { return "shard \(shard): it stays where it is" }
-                return switch move.phase {
-                case .aborting: "shard \(shard): the move to group \(move.to) is being aborted"
-                case .rejected:
-                    """
-                    shard \(shard): the move to group \(move.to) ends once group \(move.from) responds; if that \
-                    group is lost, run `controller give-up \(move.from)`
-                    """
-                case .moving, .collecting:
-                    "shard \(shard): that move has ended, and another one has begun, to group \(move.to)"
-                }
-            }
-        }
-    }
-
     struct GiveUp: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "give-up",
@@ -221,25 +134,6 @@ struct ControllerVerb: AsyncParsableCommand {
                 .map { "shards \($0.1.map(\.description).joined(separator: ", ")): \($0.0)" }
                 let back = setbacks(among: changes)
                 return (named + [back]).filter { !$0.isEmpty }.joined(separator: "; ")
-            }
-        }
-    }
-
-    struct Query: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(
-            commandName: "query", abstract: "Print the shard map, or an earlier one by its number.")
-        @OptionGroup var cluster: ClusterOptions
-        @Argument var number: UInt64?
-
-        func run() async throws {
-            let number = number
-            let client = cluster.makeController()
-            let config = try await report { () throws(ClientError) in try await client.query(number) }
-            if cluster.format == .json {
-                try writeJSON(ConfigOutput(config))
-            } else {
-                noteHold(config)
-                try StandardOutput.write(configText(config))
             }
         }
     }
