@@ -71,6 +71,8 @@ package enum ClusterFeature: CaseIterable, Sendable {
     case reservedSessions
     /// Unions and intersections of sorted sets combine scores in Redis's order, and treat 0 × ∞ as it does.
     case scoreAggregation
+    /// The registry has the operator's minimum number of shard groups.
+    case groupMinimum
 
     /// The cluster version that introduced the feature.
     package var version: ClusterVersion {
@@ -83,7 +85,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .collectionMaintenance, .scriptBatches, .wakeBatches, .keyspaceNotifications: .v4
         case .shardClockRestarts, .placementBySize, .hostSettings, .compressedArchives, .backupChecks: .v5
         case .renewals, .putVersions, .fairWatches: .v5
-        case .forkRecords, .reservedSessions, .scoreAggregation: .v6
+        case .forkRecords, .reservedSessions, .scoreAggregation, .groupMinimum: .v6
         }
     }
 
@@ -128,6 +130,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .forkRecords: "recording fork points"
         case .reservedSessions: "reserving sessions for hosts"
         case .scoreAggregation: "combining scores as Redis does"
+        case .groupMinimum: "setting the number of groups"
         }
     }
 }

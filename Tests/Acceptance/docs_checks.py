@@ -137,7 +137,7 @@ def readme_commands_dashboard_and_getting_started_run_in_sequence(engine: str) -
     fetch = "python3 -c 'import sys, urllib.request as web; print(web.urlopen(sys.argv[1]).read().decode())'"
     run_transcript(
         code_blocks("README.md", "console")
-        + "$ until [ $(flotilla controller query | grep -c ': group 101$') = 32 ]; do sleep 1; done\n"
+        + "$ flotilla kv locate hello | grep group\ngroup:  101\n"
         + f"$ {fetch} {dashboard} | grep '<title>'\n"
         + f"$ until {fetch} {dashboard}/api/hosts | grep lmdb; do sleep 0.5; done\n"
         + code_blocks("docs/guides/redis.md", "console")

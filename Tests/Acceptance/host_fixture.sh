@@ -15,6 +15,7 @@ trap 'kill $(jobs -p) 2>/dev/null || true' EXIT
 timeout 60 bash -c 'until grep -q "\"bytes\"" flotilla-host/HOST; do sleep 0.2; done'
 # Release 0.3.0 lacks these flags.
 ! "$program" backup schedule --help | grep -q keep-daily || "$program" backup schedule --keep-daily 7 --keep-weekly 4
+! "$program" host set --help | grep -q -e --groups || "$program" host set --groups 1
 "$program" backup schedule pause
 timeout 60 bash -c 'until grep -q "\"isPaused\":true" flotilla-host/HOST; do sleep 0.2; done'
 "$program" kv put watched/before 1

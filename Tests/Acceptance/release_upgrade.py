@@ -208,6 +208,7 @@ def managed_hosts(old):
                 require_refusal(cluster, ["host", "set", "--replace-after", "30"], "upgrade finalize")
             require(old_build_reads_backup(cluster, old, "before"), "the old build cannot read the backup")
             wait_for_scheduled_backup(cluster)
+            require_refusal(cluster, ["host", "set", "--groups", "2"], "upgrade finalize")
             print("hosts: roll back")
             roll_hosts(hosts, old)
             wait_for_scheduled_backup(cluster)

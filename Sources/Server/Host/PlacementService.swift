@@ -116,6 +116,7 @@ package final class PlacementService: ControllerExtension {
         }
         guard registry != stored else { return stored }
         if case .configure = change { try VersionGate.checkFeature(.hostSettings, active: version) }
+        if case .setGroups = change { try VersionGate.checkFeature(.groupMinimum, active: version) }
         try state.withLock { $0.planner }.check(change, of: stored, now: monotonicTime())
         if case .backup = change { return try await store(registry) }
         defer { replan() }

@@ -10,6 +10,8 @@ package enum HostChange: Sendable, Equatable, Codable {
     case backup(BackupChange)
     /// `nil` keeps a setting. Since cluster version 5; `ReplicaPlanner.check` must accept it too.
     case configure(replicas: Int?, replaceAfterSeconds: Int?, mayLower: Bool)
+    /// Since cluster version 6; `ReplicaPlanner.check` must accept it too.
+    case setGroups(minimum: Int?)
 }
 
 extension HostRegistry {
@@ -32,6 +34,12 @@ extension HostRegistry {
                 )
             }
             settings = new
+        case .setGroups(let minimum):
+            if let minimum, !(1...settings.shards).contains(minimum) {
+                throw KvError(
+                    .invalidArgument, "--groups takes auto, or 1 to the number of shards, \(settings.shards)")
+            }
+            settings.groups = minimum
         }
     }
 

@@ -17,8 +17,13 @@ package struct HostRegistry: Sendable, Equatable, Codable {
         package var replaceAfterSeconds: Int = 600
         package var shards: Int = 64
         package var redisMode: RedisMode = .standalone
+        /// The minimum number of shard groups; `nil` if only the hosts decide. Since cluster version 6.
+        package var groups: Int?
 
         package init() {}
+
+        /// While every host stores every key, more groups would only split the caches and the write batches.
+        func automaticGroups(forHosts count: Int) -> Int { count <= replicas ? 1 : min(count, shards) }
     }
 
     /// Drawn by `init`. It identifies the cluster before the controller has a cluster ID.
@@ -48,6 +53,9 @@ package struct HostRegistry: Sendable, Equatable, Codable {
         get { groups.first { $0.gid == gid } }
         set { groups.replaceFirst(with: newValue) { $0.gid == gid } }
     }
+
+    /// Dead hosts count, because only the operator makes the cluster smaller. A wiped host counts once.
+    var activeHostCount: Int { Set(hosts.filter { $0.state == .active }.map(\.address)).count }
 
     package var controllers: [String] { self[group: .controller]?.addresses ?? [] }
 

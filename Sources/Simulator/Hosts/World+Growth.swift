@@ -3,11 +3,12 @@ internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
 
-/// The scenario `growth`: one host becomes several with unequal disks, changes its replica count and addresses, and shrinks.
+/// The scenario `growth`: one host becomes several with unequal disks, changes its settings and addresses, and shrinks.
 extension World {
     private enum GrowthStep {
         case addHosts(Int)
         case setReplicas(Int)
+        case setGroups(Int?)
         case changeAddresses
         case removeHosts(keeping: Int)
     }
@@ -29,6 +30,13 @@ extension World {
         if usesFiveReplicas { steps += [.setReplicas(5), .setReplicas(3)] }
         if options.seed % 4 == 1 { steps.append(.removeHosts(keeping: 3)) }
         if returnsToOneReplica { steps += [.setReplicas(1), .removeHosts(keeping: 1)] }
+        if options.seed % 16 >= 4, initialVersion.supports(.groupMinimum) {
+            let position = Int.random(in: 0...steps.count, using: &random)
+            steps.insert(.setGroups(Int(pick([2, 4, 7]))), at: position)
+            if chance(40) {
+                steps.insert(.setGroups(nil), at: Int.random(in: position + 1...steps.count, using: &random))
+            }
+        }
         if chance(50) { steps.insert(.changeAddresses, at: Int.random(in: 0...steps.count, using: &random)) }
         queue.schedule(.hosts { [steps] in try $0.grow(steps[...], by: 0) }, at: 1_000)
         queue.schedule(.hosts { try $0.interruptHost() }, at: 3_000)
@@ -51,6 +59,7 @@ extension World {
             }
         case .setReplicas(let count):
             managed.changes.append(.configure(replicas: count, replaceAfterSeconds: nil, mayLower: true))
+        case .setGroups(let count): managed.changes.append(.setGroups(minimum: count))
         case .changeAddresses: try changeAddresses()
         case .removeHosts(let kept):
             let first = managed.machines[0].report.id

@@ -111,7 +111,11 @@ extension World {
         guard managed.activities.isEmpty else { return }
         try checkHealthRecovers()
         let (machines, replicas) = (managed.machines.filter { !$0.isDestroyed }, managed.registry.settings.replicas)
-        if expectedGroups.count - 1 != (machines.count > replicas ? machines.count : 1) {
+        let (automatic, minimum) = (
+            machines.count > replicas ? machines.count : 1, managed.registry.settings.groups ?? 1
+        )
+        if minimum > automatic { try checkGroupsAreEven() }
+        if expectedGroups.count - 1 != max(automatic, minimum) {
             try violate("\(machines.count) hosts end with \(expectedGroups.count - 1) groups")
         }
         for gid in expectedGroups {
@@ -121,6 +125,17 @@ extension World {
             }
         }
         for machine in machines { try checkShares(of: machine, among: machines) }
+    }
+
+    /// No shard could move to a much emptier group.
+    private func checkGroupsAreEven() throws {
+        guard let map = maps.last, let least = map.openGroups.map({ dataBytes(of: $0) }).min() else { return }
+        for shard in map.shardIDs where !map.movedByOperator.contains(shard) {
+            let (size, own) = (managed.shardBytes[shard] ?? 0, dataBytes(of: map[shard].gid))
+            if size > own / 5, own - size > 2 * least + size {
+                try violate("shard \(shard) stays in group \(map[shard].gid), although another group is much emptier")
+            }
+        }
     }
 
     /// No replica could move to a much emptier host, and the host's memory is with its data.

@@ -16,7 +16,7 @@ struct HostCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "host", abstract: "List, drain, remove and recover hosts.",
         subcommands: [
-            List.self, Configure.self, Drain.self, Remove.self, Pause.self, Resume.self, HostRecoverCommand.self,
+            List.self, HostSetCommand.self, Drain.self, Remove.self, Pause.self, Resume.self, HostRecoverCommand.self,
             ConvertReplica.self, CompareReplica.self,
         ])
 
@@ -63,40 +63,6 @@ struct HostCommand: AsyncParsableCommand {
                 throw ClientError(.failedPrecondition, HostListing.absence)
             }
             try listing.overview.write(as: cluster.format, problems: health.problems)
-        }
-    }
-
-    struct Configure: AsyncParsableCommand {
-        static let configuration: CommandConfiguration = CommandConfiguration(
-            commandName: "set", abstract: "Change the replica count or the replacement delay while the cluster serves.",
-            discussion: "Example: flotilla host set --replicas 3 --wait")
-
-        @Option(help: "Replicas of each group and of the controller, 1 to 7.") var replicas: Int?
-        @Option(
-            help: "Rebuild a host's replicas when it has been down for this time, such as 10m.",
-            transform: Units.wholeSeconds)
-        var replaceAfter: Int?
-        @Flag(help: "Confirm a lower replica count.") var force: Bool = false
-        @Flag(help: "Wait until placement is complete.") var wait: Bool = false
-        @OptionGroup var cluster: ClusterOptions
-
-        func validate() throws {
-            if replicas == nil, replaceAfter == nil { throw ValidationError("Give --replicas or --replace-after.") }
-            if let replicas { try require("--replicas", replicas, in: HostRegistry.Settings.replicasRange) }
-            if let replaceAfter {
-                try require("--replace-after", replaceAfter, in: HostRegistry.Settings.replaceAfterRange, "seconds")
-            }
-        }
-
-        func run() async throws {
-            let change = HostChange.configure(replicas: replicas, replaceAfterSeconds: replaceAfter, mayLower: force)
-            // Balancing may wait for disk space although every group has its replicas.
-            try await cluster.submit(change, waits: wait) { listing in
-                listing.overview.ready && listing.overview.activities.allSatisfy(\.waiting)
-                    && listing.registry.groups.allSatisfy {
-                        !$0.isJoined || $0.addresses.count == listing.registry.settings.replicas
-                    }
-            }
         }
     }
 
@@ -194,7 +160,7 @@ struct HostCommand: AsyncParsableCommand {
 }
 
 extension ClusterOptions {
-    fileprivate func submit(_ change: HostChange, waits: Bool, orUntil isDone: (HostListing) -> Bool = { _ in false })
+    func submit(_ change: HostChange, waits: Bool, orUntil isDone: (HostListing) -> Bool = { _ in false })
         async throws
     {
         let registry = try await makeController().change(change)

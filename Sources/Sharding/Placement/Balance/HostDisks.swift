@@ -32,6 +32,8 @@ package struct HostDisks: Sendable {
     private let members: [GroupID: [ManagedReplica]]
     private let empty: Set<GroupID>
     private let statuses: [String: NodeStatus]
+    /// The operator has asked for more groups than the hosts need. Shards then balance the groups, and replicas the disks.
+    let spreadsGroups: Bool
 
     /// - Parameter freeBytes: of a host on which no replica responds. Such a host is left out if it returns `nil`.
     package init(_ registry: HostRegistry, _ statuses: [NodeStatus], freeBytes: (HostID) -> UInt64? = { _ in nil }) {
@@ -39,6 +41,8 @@ package struct HostDisks: Sendable {
         members = Dictionary(groups.map { ($0.gid, $0.staying) }) { $1 }
         empty = Set(groups.filter { $0.dataShare == 0 }.map(\.gid))
         self.statuses = Dictionary(statuses.map { ($0.address, $0) }) { $1 }
+        spreadsGroups =
+            registry.settings.groups ?? 1 > registry.settings.automaticGroups(forHosts: registry.activeHostCount)
         let usualHeadroom = statuses.map(\.headroomBytes).min() ?? 0
         let usualFloor =
             Double(min(registry.settings.replicas, groups.count)) * (Double(usualHeadroom) + Self.reserveFileBytes)
@@ -63,8 +67,11 @@ package struct HostDisks: Sendable {
 
     subscript(host: HostID?) -> Disk? { host.flatMap { positions[$0] }.map { all[$0] } }
 
+    /// The bins that migrations balance; `nil` stands for the groups.
+    package func layout(for map: ShardMap) -> LoadPlan.Layout? { spreadsGroups ? nil : diskLayout(for: map) }
+
     /// Returns `nil` if the operator has set the groups' shares, by weights or by running a group without hosts.
-    package func layout(for map: ShardMap) -> LoadPlan.Layout? {
+    func diskLayout(for map: ShardMap) -> LoadPlan.Layout? {
         var layout = LoadPlan.Layout()
         layout.capacities = all.map(\.capacity)
         for (gid, group) in map.groups {

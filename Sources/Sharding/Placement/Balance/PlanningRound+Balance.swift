@@ -119,7 +119,7 @@ extension PlanningRound {
     }
 
     private mutating func balanceBytes(among complete: [ManagedGroup], targets: Set<GroupID>) {
-        let layout = disks.layout(for: map)
+        let layout = disks.diskLayout(for: map)
         let isTight = disks.all.contains { 2 * $0.spare < $0.capacity }
         let within = isTight ? Self.tolerance.tight : Self.tolerance.ample
         var cause: String?
@@ -134,7 +134,7 @@ extension PlanningRound {
             return false
         }
         func resolve(_ move: LoadPlan.ReplicaMove) -> (ManagedGroup, ManagedReplica, ManagedHost)? {
-            guard layout != nil, groupsWithData.contains(move.gid) else { return nil }
+            guard groupsWithData.contains(move.gid) else { return nil }
             let (source, target) = (disks.all[move.from].host, disks.all[move.to].host)
             guard let group = complete.first(where: { $0.gid == move.gid }), usableHosts.contains(target),
                 let old = group.members.first(where: { $0.host == source.id }),
@@ -144,10 +144,15 @@ extension PlanningRound {
             cause = "cannot move a replica of \(group.name): \(reason)"
             return nil
         }
-        let chosen = LoadPlan(
-            map, sizes: balance.sizes, within: balance.isMoving ? within / 2 : within, layout: layout,
-            slack: balance.isAdjusting || balance.isMoving ? 0 : Self.slackBytes, movesMax: batchSize, allows: allows,
-            allowsReplica: { resolve($0) != nil })
+        func choose(in layout: LoadPlan.Layout?, movesShards: Bool) -> LoadPlan {
+            LoadPlan(
+                map, sizes: balance.sizes, within: balance.isMoving ? within / 2 : within, layout: layout,
+                slack: balance.isAdjusting || balance.isMoving ? 0 : Self.slackBytes, movesMax: batchSize,
+                allows: { movesShards && allows($0, after: $1) }, allowsReplica: { layout != nil && resolve($0) != nil }
+            )
+        }
+        var chosen = choose(in: disks.layout(for: map), movesShards: true)
+        if disks.spreadsGroups, chosen.moves.isEmpty { chosen = choose(in: layout, movesShards: false) }
         if let (group, old, target) = chosen.replicaMove.flatMap(resolve) {
             relocate(old, of: group, to: target)
         } else if chosen.moves.isEmpty, let cause {

@@ -3,8 +3,13 @@ internal import Keyspace
 
 /// Creates and removes shard groups.
 extension PlanningRound {
-    /// While every host stores every key, more groups would only split the caches and the write batches.
-    private func groupCount(forHosts count: Int) -> Int { count <= wanted ? 1 : min(count, map.shardCount) }
+    private func automaticCount(forHosts count: Int) -> Int {
+        min(registry.settings.automaticGroups(forHosts: count), map.shardCount)
+    }
+
+    private func groupCount(forHosts count: Int) -> Int {
+        max(automaticCount(forHosts: count), registry.settings.groups ?? 1)
+    }
 
     private func hasTimedOut(_ group: ManagedGroup) -> Bool {
         planner.unavailableSince[group.gid].map { now >= $0 + planner.timing.joinTimeout } ?? false
@@ -57,7 +62,11 @@ extension PlanningRound {
         let serving = open.filter { !isVacant($0) }
         let forming = groups.filter { !$0.isJoined }
         if join(forming) { return true }
-        let missing = groupCount(forHosts: usableHosts.count) - serving.count
+        var missing = groupCount(forHosts: usableHosts.count) - serving.count
+        if missing > (serving.isEmpty ? 1 : 0), usableHosts.count < wanted {
+            wait("cluster", "more groups need \(wanted) running hosts")
+            missing = 1 - serving.count
+        }
         // Before cluster version 5, a join migrates shards whether or not they fit.
         let mayCreate = serving.isEmpty || plan.placement != nil || groupsWithData.isEmpty
         if missing > 0, forming.isEmpty, mayCreate, create(missing, isFirst: serving.isEmpty) { return true }
@@ -67,13 +76,13 @@ extension PlanningRound {
         return !plan.leaving.isEmpty || !map.moves.isEmpty
     }
 
-    /// Dead hosts count, because only the operator makes the cluster smaller. A wiped host counts once.
-    var groupsMax: Int {
-        groupCount(forHosts: Set(registry.hosts.filter { $0.state == .active }.map(\.address)).count)
-    }
+    var groupsMax: Int { groupCount(forHosts: registry.activeHostCount) }
 
     /// The cluster keeps a group for a dead host that no new host has replaced.
-    var awaitsDeadHost: Bool { groupCount(forHosts: expectedHosts.count) < min(groupsMax, map.openGroups.count) }
+    var awaitsDeadHost: Bool {
+        automaticCount(forHosts: expectedHosts.count)
+            < min(automaticCount(forHosts: registry.activeHostCount), map.openGroups.count)
+    }
 
     /// The surplus groups, unless dissolving has stopped advancing. A drain then moves their replicas instead.
     mutating func groupsBeingDissolved() -> [GroupID] {

@@ -1,14 +1,24 @@
 package import Keyspace
 
 extension ReplicaPlanner {
-    /// Refuses a replica count that the hosts cannot provide, or that could discard the last good copy.
+    /// Refuses a count that the hosts cannot provide, or that could discard the last good copy.
     package func check(_ change: HostChange, of registry: HostRegistry, now: UInt64) throws(KvError) {
+        if case .setGroups(let count?) = change { try check(groups: count, in: registry) }
         guard case .configure(let count?, _, _) = change, count != registry.settings.replicas,
             let problem = problem(withReplicas: count, in: registry, now: now)
         else { return }
         // A new leader has not received all reports yet.
         if now < startedAt + timing.hostTimeout / 2 { throw KvError(.busy, problem, retryAfterMilliseconds: 500) }
         throw KvError(.failedPrecondition, problem)
+    }
+
+    private func check(groups count: Int, in registry: HostRegistry) throws(KvError) {
+        // A host also needs ports for the controller, and for a replica that it replaces.
+        let limit = max(1, registry.activeHostCount * (ManagedHost.replicasMax - 2) / registry.settings.replicas)
+        guard count > limit else { return }
+        throw KvError(
+            .failedPrecondition,
+            "these hosts can run at most \(limit) groups; add hosts with `flotilla start --join HOST:PORT`")
     }
 
     private func problem(raisingTo count: Int, in registry: HostRegistry, now: UInt64) -> String? {
