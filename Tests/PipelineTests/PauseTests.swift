@@ -115,6 +115,26 @@ import Testing
         #expect(try codes(client.run()) == ["jobs", reply, "OK"])
     }
 
+    @Test func aWriteBehindInputFromALongPauseIsFresh() throws {
+        try client.block("BLPOP jobs 0")
+        node.advance(milliseconds: 11_000)
+        client.send("SET z early")
+        try tick()
+        client.send("SET z fresh")
+        try other.run("RPUSH jobs 1")
+        client.timer.take()?.fire()
+        #expect(try codes(client.run()) == ["jobs", "TRYAGAIN", "OK"])
+    }
+
+    @Test func aFreshWriteHasItsWholeTimeout() throws {
+        try pauseBehindARunningCommand("GET a", then: "SET z early", milliseconds: 11_000)
+        node.isLeader = false
+        client.send("SET z fresh")
+        node.forwarded.removeFirst().done(.value(nil))
+        try node.settle()
+        #expect(node.forwarded.map { $0.request.age } == [.zero])
+    }
+
     @Test func queuedPublicationsWaitForTheSettling() throws {
         client.send("PUBLISH news first")
         client.send("PUBLISH news late")

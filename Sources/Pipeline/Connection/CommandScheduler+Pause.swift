@@ -53,7 +53,8 @@ extension CommandScheduler {
             return false
         }
         // The rest of a large pipeline may still be in the socket when the settling ends.
-        pause.held = PauseState.Backlog(time: pause.held?.time ?? now, inputEnd: .max)
+        pause.held = PauseState.Backlog(
+            time: pause.held?.time ?? now, inputEnd: input.backlogBytes > 0 ? .max : input.receivedBytes)
         if let mailbox, !exchange(&pause.hasTimer, with: true) {
             pipeline.host.after(milliseconds: Self.pollMilliseconds) { mailbox.add(.pauseTimer) }
         }
@@ -62,8 +63,9 @@ extension CommandScheduler {
 
     private func release(_ held: PauseState.Backlog) {
         guard caller.isKnownToWait else { return refuseUnstarted(with: Self.pausedReply) }
-        pause.heldNanoseconds = pipeline.pauses.latestNanoseconds
-        guard pipeline.pauses.precedesLongPause(held.time) else { return }
+        guard pipeline.pauses.precedesLongPause(held.time) else {
+            return pause.heldNanoseconds = pipeline.pauses.latestNanoseconds
+        }
         (pause.overdueInputEnd, pause.overdueEnd) = (held.inputEnd, replies.nextNumber)
         for number in publications.removeWaiting() { replies.finish(number, Self.pausedReply) }
     }
