@@ -114,7 +114,7 @@ struct StoreText {
             table.rows.append(row)
         }
         let biggest = shards.flatMap { shard in (shard.contents?.biggest ?? []).map { (shard.shard, $0) } }
-        var text = "  \(shards.count) of \(count) shards\n" + (table.rows.isEmpty ? "" : table.text)
+        var text = "  \(shards.count - gone.count) of \(count) shards\n" + (table.rows.isEmpty ? "" : table.text)
         if !empty.isEmpty { text += "  empty shards: \(rangesText(empty.map(\.index)))\n" }
         if !gone.isEmpty { text += "  migrated away: \(rangesText(gone.map(\.index)))\n" }
         if listsBiggest, !biggest.isEmpty {
