@@ -1,8 +1,10 @@
-/// An integer setting that `--engine-option` may change. It must not affect durability or the on-disk format.
+internal import Bytes
+
+/// A setting that `--engine-option` may change. It must not affect durability, and the files must open without it.
 public struct EngineOption: Hashable, Sendable {
     static let readThreads: EngineOption = EngineOption("read_threads", 1...128)
-    static let rowCache: EngineOption = EngineOption("row_cache_mb", 0...65_536)
-    static let writeBuffer: EngineOption = EngineOption("write_buffer_mb", 4...4_096)
+    static let rowCache: EngineOption = EngineOption("row_cache_mb", 0...65_536, unitBytes: 1 << 20)
+    static let writeBuffer: EngineOption = EngineOption("write_buffer_mb", 4...4_096, unitBytes: 1 << 20)
     static let backgroundJobs: EngineOption = EngineOption("max_background_jobs", 1...128)
     package static let readahead: EngineOption = EngineOption("readahead", 0...1)
     package static let openFiles: EngineOption = EngineOption("max_open_files", 64...(1 << 20))
@@ -10,8 +12,32 @@ public struct EngineOption: Hashable, Sendable {
     public let name: String
     /// Other values are refused before the engine is opened.
     public let range: ClosedRange<Int>
+    private var unitBytes: Int?
+    private var choices: [String] = []
 
     public init(_ name: String, _ range: ClosedRange<Int>) { (self.name, self.range) = (Self.normalized(name), range) }
+
+    /// A size, which may be written as in flags: 16KiB. The range, the value and a bare number count `unitBytes`.
+    package init(_ name: String, _ range: ClosedRange<Int>, unitBytes: Int) {
+        self.init(name, range)
+        self.unitBytes = unitBytes
+    }
+
+    /// The value is the index of the chosen word.
+    package init(_ name: String, choices: [String]) {
+        self.init(name, 0...choices.count - 1)
+        self.choices = choices
+    }
+
+    private func value(of text: String) throws(Invalid) -> Int {
+        let size = unitBytes.flatMap { unit in byteSize(text).flatMap { Int(exactly: $0 / Double(unit)) } }
+        let value = choices.isEmpty ? Int(text) ?? size : choices.firstIndex(of: text.lowercased())
+        if let value, range.contains(value) { return value }
+        let unit = unitBytes.map { " \($0 == 1 << 20 ? "MiB" : "bytes"), also written with KiB, MiB or GiB" } ?? ""
+        let allowed =
+            choices.isEmpty ? "\(range.lowerBound) to \(range.upperBound)\(unit)" : choices.joined(separator: ", ")
+        throw Invalid("\(name) takes \(allowed), not \(text.debugDescription)")
+    }
 
     package struct Invalid: Error, CustomStringConvertible {
         package let description: String
@@ -53,11 +79,7 @@ public struct EngineOption: Hashable, Sendable {
                 let names: String = all(of: engine).map(\.name).joined(separator: ", ")
                 throw Invalid("\(parts[0].debugDescription) \(problem); \(engine) takes \(names)")
             }
-            guard let value = Int(parts[1]), option.range.contains(value) else {
-                throw Invalid(
-                    "\(name) takes \(option.range.lowerBound) to \(option.range.upperBound), not \(parts[1].debugDescription)"
-                )
-            }
+            let value = try option.value(of: parts[1])
             guard values.updateValue(value, forKey: option) == nil else { throw Invalid("\(name) is given twice") }
         }
         return values

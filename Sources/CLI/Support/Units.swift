@@ -8,9 +8,6 @@ package enum Units {
     private static let secondsPerUnit: KeyValuePairs<String, Double> = [
         "ms": 1e-3, "us": 1e-6, "µs": 1e-6, "ns": 1e-9, "d": 86_400, "h": 3_600, "m": 60, "s": 1,
     ]
-    private static let bytesPerUnit: [String: Double] = [
-        "b": 1, "kib": 0x1p10, "mib": 0x1p20, "gib": 0x1p30, "tib": 0x1p40,
-    ]
 
     @Sendable package static func seconds(_ text: String) throws -> Double {
         if let number = Double(text) { return number }
@@ -42,13 +39,11 @@ package enum Units {
         try Int(text) ?? whole(Double(text) ?? size(text) / 0x1p20, of: "MiB")
     }
 
-    /// Refuses MB and GB, because programs disagree on whether they are powers of 1,000 or 1,024.
     private static func size(_ text: String) throws -> Double {
-        var rest = text[...]
-        guard let amount = takeNumber(from: &rest), let factor = bytesPerUnit[rest.withoutBlanks.lowercased()] else {
+        guard let bytes = byteSize(text) else {
             throw ValidationError("write a size in B, KiB, MiB, GiB or TiB, such as 512MiB or 1GiB")
         }
-        return amount * factor
+        return bytes
     }
 
     private static func takeNumber(from text: inout Substring) -> Double? {

@@ -7,7 +7,7 @@
                 name: .rocksdb, libraryVersion: String(cString: flotilla_rocksdb_version()),
                 options: [
                     .backgroundJobs, .subcompactions, .openFiles, .walBytes, .level0Files, .levelBytes, .tableBytes,
-                    .blockBytes,
+                    .blockBytes, .compression,
                 ],
                 open: { (directory, readOnly, tuning) throws(EngineError) in
                     try RocksDBEngine(path: directory, readOnly: readOnly, verified: nil, tuning: tuning)
@@ -20,10 +20,13 @@
 
     extension EngineOption {
         static let subcompactions: EngineOption = EngineOption("max_subcompactions", 1...128)
-        static let walBytes: EngineOption = EngineOption("max_total_wal_size", (1 << 20)...(1 << 36))
-        static let levelBytes: EngineOption = EngineOption("max_bytes_for_level_base", (1 << 20)...(1 << 36))
-        static let tableBytes: EngineOption = EngineOption("target_file_size_base", (1 << 20)...(1 << 36))
+        static let walBytes: EngineOption = EngineOption("max_total_wal_size", (1 << 20)...(1 << 36), unitBytes: 1)
+        static let levelBytes: EngineOption = EngineOption(
+            "max_bytes_for_level_base", (1 << 20)...(1 << 36), unitBytes: 1)
+        static let tableBytes: EngineOption = EngineOption("target_file_size_base", (1 << 20)...(1 << 36), unitBytes: 1)
         package static let level0Files: EngineOption = EngineOption("level0_file_num_compaction_trigger", 1...16)
-        package static let blockBytes: EngineOption = EngineOption("block_size", 1_024...(1 << 20))
+        package static let blockBytes: EngineOption = EngineOption("block_size", 1_024...(1 << 20), unitBytes: 1)
+        static let compression: EngineOption = EngineOption(
+            "compression", choices: RocksOptions.compressions.map(\.key))
     }
 #endif

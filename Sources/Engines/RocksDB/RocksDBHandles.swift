@@ -156,6 +156,10 @@
             return rocksMade(rocksdb_cache_create_lru_opts(options))
         }
 
+        static let compressions: [(key: String, value: Int)] = [
+            ("none", rocksdb_no_compression), ("lz4", rocksdb_lz4_compression), ("zstd", rocksdb_zstd_compression),
+        ]
+
         /// Filters and indexes are partitioned: a cache miss reads 4 KiB of them, whatever the size of the table.
         private static func makeTableOptions() -> OpaquePointer {
             let table: OpaquePointer = rocksMade(rocksdb_block_based_options_create())
@@ -194,6 +198,10 @@
         /// Those of a database, for tables that are written beside it. The caller destroys them.
         static func forTablesInMotion(_ base: OpaquePointer) -> OpaquePointer {
             let options = rocksMade(rocksdb_options_create_copy(base))
+            // Another replica's library may lack Zstandard.
+            if rocksdb_options_get_compression(options) == rocksdb_zstd_compression {
+                rocksdb_options_set_compression(options, Int32(rocksdb_lz4_compression))
+            }
             let table: OpaquePointer = makeTableOptions()
             defer { rocksdb_block_based_options_destroy(table) }
             rocksdb_block_based_options_set_no_block_cache(table, 1)
@@ -246,8 +254,9 @@
                 case .pointInTime: rocksdb_point_in_time_recovery
                 }
             rocksdb_options_set_wal_recovery_mode(options, Int32(mode))
+            let chosen = tuning.overrides[.compression].map { compressions[$0].value }
             rocksdb_options_set_compression(
-                options, Int32(compress ? rocksdb_lz4_compression : rocksdb_no_compression))
+                options, Int32(chosen ?? (compress ? rocksdb_lz4_compression : rocksdb_no_compression)))
             rocksdb_options_compaction_readahead_size(options, 1 << 20)
             let table: OpaquePointer = makeTableOptions()
             rocksdb_block_based_options_set_block_cache(table, cache)
