@@ -120,6 +120,14 @@ private func result(_ cell: Cell, _ subject: SubjectName, milliseconds: [UInt64]
         #expect(report.baseline?.warnings == ["the baseline differs in cores: 2, now 8"])
     }
 
+    @Test func engineOptionsAreComparedWithoutAWarning() throws {
+        let results = [result(cell, SubjectName(.lmdb), milliseconds: [3, 4])]
+        let baseline = try Baseline(
+            json: Array(JSONOutput.render(BenchReport(environment: [:], results: results)).utf8))
+        let report = BenchReport(environment: ["engine options": "readahead=1"], results: results, baseline: baseline)
+        #expect(report.baseline?.engineOptions == "default, now readahead=1" && report.baseline?.warnings == [])
+    }
+
     @Test func aResultTiesWithItself() throws {
         let results = [result(cell, SubjectName(.lmdb), milliseconds: [3, 4])]
         let json = try JSONOutput.render(BenchReport(environment: [:], results: results))

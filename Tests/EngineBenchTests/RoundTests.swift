@@ -10,8 +10,9 @@ import Testing
         SubjectName(.sqlite), SubjectName(.sqlite, isRaw: true), SubjectName(.memory),
     ]
 
-    @Test(arguments: subjects) func everyWorkloadRuns(_ subject: SubjectName) throws {
+    @Test(arguments: subjects, [16, 500]) func everyWorkloadRuns(_ subject: SubjectName, keyBytes: Int) throws {
         var plan = BenchPlan()
+        plan.keyBytes = keyBytes
         plan.workloads = Workload.allCases
         plan.batches = [3]
         plan.seconds = 0.01

@@ -110,6 +110,7 @@ package struct BenchPlan: Sendable {
     var usesHosts: Bool = false
     package var workloads: [Workload] = Workload.usual
     package var valueSizes = [256]
+    package var keyBytes: Int = Dataset.keyBytes
     package var batches = [1, 32, 256]
     /// Seconds of one round.
     package var seconds: Double = 0.2
@@ -138,6 +139,8 @@ package struct BenchPlan: Sendable {
     enum Limits {
         /// LMDB and the log want more than a few bytes; beyond 64 KiB the disk alone is measured.
         static let valueBytes = 16...65_536
+        /// LMDB's library takes no longer keys.
+        static let keyBytes: ClosedRange<Int> = Dataset.keyBytes...500
         static let batch = 1...65_536
         static let keys = 1_000...1_000_000_000
         static let families = 1...4_096
@@ -162,11 +165,11 @@ package struct BenchPlan: Sendable {
 
     /// Keys that are loaded at a value size.
     package func loadedKeys(_ valueBytes: Int) -> Int {
-        source?.rows ?? keys ?? min(Self.defaultKeys, Limits.defaultBytesMax / (valueBytes + Dataset.keyBytes))
+        source?.rows ?? keys ?? min(Self.defaultKeys, Limits.defaultBytesMax / (valueBytes + keyBytes))
     }
 
     func loadedBytes(_ valueBytes: Int) -> Int {
-        source?.bytes ?? loadedKeys(valueBytes) * (valueBytes + Dataset.keyBytes)
+        source?.bytes ?? loadedKeys(valueBytes) * (valueBytes + keyBytes)
     }
 
     /// Runs on the source's rows. Results are labelled with their mean value size.

@@ -40,17 +40,23 @@ package struct Dataset: Sendable {
     let valueBytes: Int
     let values: [[UInt8]]
     let source: SourceRows?
+    /// Random bytes. A longer generated key continues with a part of them.
+    private var keyFiller: (bytes: [UInt8], count: Int) = ([], 0)
 
     init(_ source: SourceRows, meanValueBytes: Int) {
         (keys, valueBytes, values, self.source) = (source.count, meanValueBytes, [], source)
     }
 
-    init(keys: Int, valueBytes: Int) {
+    init(keys: Int, keyBytes: Int = Dataset.keyBytes, valueBytes: Int) {
         source = nil
         self.keys = keys
         self.valueBytes = valueBytes
         var random = Randomness(UInt64(valueBytes))
         values = (0..<Self.valuesMax).map { _ in Self.value(bytes: valueBytes, &random) }
+        guard keyBytes > Self.keyBytes else { return }
+        keyFiller = (
+            (0..<(1 << 16) + keyBytes).map { _ in UInt8(truncatingIfNeeded: random.next()) }, keyBytes - Self.keyBytes
+        )
     }
 
     /// Half of a value compresses, and half does not.
@@ -59,7 +65,7 @@ package struct Dataset: Sendable {
     }
 
     /// Bytes of one generated key and value.
-    var recordBytes: Int { Self.keyBytes + valueBytes }
+    var recordBytes: Int { Self.keyBytes + keyFiller.count + valueBytes }
 
     var totalBytes: Int { bytes(rows: 0..<keys) }
 
@@ -73,7 +79,9 @@ package struct Dataset: Sendable {
     func setKey(_ key: inout [UInt8], row: Int, isMissing: Bool = false) {
         guard let source else {
             key.removeLast(key.count - Self.keyBytes)
-            return Self.set(&key, row, isMissing: isMissing)
+            Self.set(&key, row, isMissing: isMissing)
+            if keyFiller.count > 0 { key += keyFiller.bytes[(row &* 7_919 & 0xffff)...].prefix(keyFiller.count) }
+            return
         }
         key.removeAll(keepingCapacity: true)
         key += source.key(row)
@@ -83,6 +91,13 @@ package struct Dataset: Sendable {
             key.append(0)
             next += 1
         } while next < keys && key.elementsEqual(source.key(next))
+    }
+
+    /// A generated key, also if the rows come from a source.
+    func generatedKey(_ number: Int) -> [UInt8] {
+        var key = Self.key(number)
+        if source == nil { setKey(&key, row: number) }
+        return key
     }
 
     package static func key(_ number: Int) -> [UInt8] {

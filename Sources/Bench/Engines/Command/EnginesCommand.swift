@@ -33,6 +33,7 @@ public struct EnginesCommand: ParsableCommand {
     var cluster: Bool = false
     @Option(help: "Workloads (default: all but memory, portable, ycsb-c and ycsb-f).") var work: String?
     @Option(help: "Value sizes, 16B to 64KiB, comma-separated (default: 256B).") var valueSizes: String?
+    @Option(help: "Key size, 16B to 500B (default: 16B).", transform: Units.bytes) var keySize: Int?
     @Option(help: "Keys per write batch, 1 to 65536, comma-separated (default: 1,32,256).") var batch: String?
     @Option(help: "Duration of a round (default: 200ms, or 2s with --cluster).", transform: Units.seconds)
     var seconds: Double?
@@ -124,6 +125,13 @@ public struct EnginesCommand: ParsableCommand {
         plan.families = try within("--families", families, BenchPlan.Limits.families)
         plan.fillBytes = try within("--fill-mib", fillMib, BenchPlan.Limits.fillMiB) << 20
         plan.churnSeconds = try within("--churn-seconds", churnSeconds, BenchPlan.Limits.seconds)
+        if let keySize {
+            guard !cluster, from == nil, plan.workloads.allSatisfy({ $0.dataCopies > 0 }) else {
+                throw ValidationError(
+                    "--key-size does not apply to --cluster, --from, or the memory and portable workloads.")
+            }
+            plan.keyBytes = try within("--key-size", keySize, BenchPlan.Limits.keyBytes)
+        }
         plan.raw = raw
         plan.threads = try within("--threads", threads ?? (cluster ? 32 : plan.threads), BenchPlan.Limits.threads)
         plan.skew = try within("--zipf", zipf, BenchPlan.Limits.skew)

@@ -28,8 +28,10 @@ package struct Baseline: Decodable, Sendable {
     private static let bytesMax: Int = 64 << 20
     /// The entries of `environment` that make two runs incomparable.
     private static let settings: [String] = [
-        "cache", "cores", "engine options", "keys", "processor", "rounds", "source", "threads", "zipf",
+        "cache", "cores", "key size", "keys", "processor", "rounds", "source", "threads", "zipf",
     ]
+    /// The entries that a run records only if they were given.
+    private static let optionalSettings: [String] = ["engine options", "key size", "source"]
 
     private let environment: [String: String]
     private let results: [Result]
@@ -64,11 +66,14 @@ package struct Baseline: Decodable, Sendable {
     func warnings(for current: [String: String]) -> [String] {
         // Release 0.3.0 did not record the file system.
         (Self.settings + ["file system"].filter(environment.keys.contains)).filter { environment[$0] != current[$0] }
-            .map { name in
-                let before = String(
-                    decoding: TerminalText.escape(Array((environment[name] ?? "not recorded").utf8)), as: UTF8.self)
-                return "the baseline differs in \(name): \(before), now \(current[name] ?? "none")"
-            } + (warnings?.isEmpty == false ? ["the baseline was measured on a busy machine"] : [])
+            .map { "the baseline differs in \($0): \(change(of: $0, to: current))" }
+            + (warnings?.isEmpty == false ? ["the baseline was measured on a busy machine"] : [])
+    }
+
+    private func change(of name: String, to current: [String: String]) -> String {
+        let absent = Self.optionalSettings.contains(name) ? "default" : "not recorded"
+        let before = String(decoding: TerminalText.escape(Array((environment[name] ?? absent).utf8)), as: UTF8.self)
+        return "\(before), now \(current[name] ?? absent)"
     }
 
     func compare(_ current: [CellResult], environment: [String: String]) -> BaselineComparison {
@@ -81,7 +86,9 @@ package struct Baseline: Decodable, Sendable {
                 keysPerSecond: .init(from: throughput, to: now.throughput, higherIsBetter: true),
                 p99Microseconds: .init(from: p99, to: now.p99, higherIsBetter: false))
         }
-        return BaselineComparison(warnings: warnings(for: environment), rows: rows)
+        let name = "engine options"
+        let options = self.environment[name] == environment[name] ? nil : change(of: name, to: environment)
+        return BaselineComparison(warnings: warnings(for: environment), engineOptions: options, rows: rows)
     }
 
     private func match(_ now: CellResult, hasSource: Bool) -> Result? {
@@ -118,5 +125,11 @@ package struct BaselineComparison: Sendable, Encodable {
     }
 
     package let warnings: [String]
+    /// Those of the baseline and of this run, if they differ.
+    package let engineOptions: String?
     package let rows: [Row]
+
+    var notes: [String] {
+        (engineOptions.map { ["Engine options: \($0)."] } ?? []) + warnings.map { "Warning: \($0)." }
+    }
 }

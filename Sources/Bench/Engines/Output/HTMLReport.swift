@@ -48,7 +48,7 @@ package struct HTMLReport {
 
     private var baseline: String {
         guard let baseline = report.baseline else { return "" }
-        return "<h2>Compared with the baseline</h2>" + Self.paragraph(baseline.warnings.map { "Warning: \($0)." })
+        return "<h2>Compared with the baseline</h2>" + Self.paragraph(baseline.notes)
             + HTMLPage.table(baseline.table.header, baseline.table.rows, textColumns: 2)
     }
 

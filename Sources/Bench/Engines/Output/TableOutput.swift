@@ -17,7 +17,7 @@ package enum TableOutput {
         }
         parts.append(wrapped(report.notes))
         if let baseline = report.baseline {
-            parts.append(wrapped(baseline.warnings.map { "Warning: \($0)." }) + grouped(baseline.table))
+            parts.append(wrapped(baseline.notes) + grouped(baseline.table))
         }
         parts.append(wrapped(report.environment.sorted { $0.key < $1.key }.map { "\($0): \($1)" }, prefix: "# "))
         var speed = Column.speed(for: report.results)

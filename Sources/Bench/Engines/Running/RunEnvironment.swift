@@ -26,6 +26,7 @@ enum RunEnvironment {
         }
         for engine in EngineName.durable { facts[engine.rawValue] = engine.descriptor?.libraryVersion }
         facts["file system"] = fileSystem(of: directory)
+        if plan.keyBytes != Dataset.keyBytes { facts["key size"] = "\(plan.keyBytes) B" }
         if plan.usesHosts { facts["through"] = "one managed host per engine, over gRPC" }
         if !plan.engineOptions.isEmpty { facts["engine options"] = plan.engineOptions.sorted().joined(separator: ", ") }
         if let source = plan.source {

@@ -9,7 +9,7 @@ extension RoundRunner {
         var batch = PutBatch(count: 1, family: BenchFamily.queue, loaded.data)
         for item in queued {
             batch.set(0, row: item, version: UInt64(item))
-            batch.puts[0].key = Dataset.key(item)
+            batch.puts[0].key = loaded.data.generatedKey(item)
             try writer.write(batch, synced: false)
         }
         try loaded.subject.sync()
@@ -27,8 +27,8 @@ extension RoundRunner {
         let meter = Meter.start()
         try round.repeatCalls(seconds: seconds, perDraw: 1, keysPerCall: count) {
             batch.draw(&random, of: loaded.data.keys)
-            for index in 0..<count { batch.puts[index].key = Dataset.key(queued.upperBound + index) }
-            batch.deletes = (0..<count).map { (BenchFamily.queue, Dataset.key(queued.lowerBound + $0)) }
+            for index in 0..<count { batch.puts[index].key = loaded.data.generatedKey(queued.upperBound + index) }
+            batch.deletes = (0..<count).map { (BenchFamily.queue, loaded.data.generatedKey(queued.lowerBound + $0)) }
             queued = queued.lowerBound + count..<queued.upperBound + count
             written += batch.byteCount
         } _: { _ in
@@ -45,8 +45,8 @@ extension RoundRunner {
 
         let view = try subject.view()
         defer { view.close() }
-        guard try view.get(BenchFamily.queue, Dataset.key(queued.lowerBound - 1)) == nil,
-            try view.get(BenchFamily.queue, Dataset.key(queued.lowerBound)) != nil
+        guard try view.get(BenchFamily.queue, loaded.data.generatedKey(queued.lowerBound - 1)) == nil,
+            try view.get(BenchFamily.queue, loaded.data.generatedKey(queued.lowerBound)) != nil
         else { throw BenchError("the queue does not start at its oldest item") }
     }
 }

@@ -134,7 +134,7 @@ package final class RoundRunner {
         if loaded != nil { try unload() }
         let data =
             try plan.source.map { Dataset(try SourceRows(directory: $0.directory), meanValueBytes: valueBytes) }
-            ?? Dataset(keys: plan.loadedKeys(valueBytes), valueBytes: valueBytes)
+            ?? Dataset(keys: plan.loadedKeys(valueBytes), keyBytes: plan.keyBytes, valueBytes: valueBytes)
         try makeDirectory(engineDirectory)
         let subject = try open(engineDirectory)
         let made = Loaded(data: data, subject: subject)
