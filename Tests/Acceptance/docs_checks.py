@@ -136,8 +136,8 @@ def readme_commands_dashboard_and_getting_started_run_in_sequence(engine: str) -
     dashboard = re.findall(r"<(http://localhost:\d+)>", readme_section("Dashboard"))[0]
     fetch = "python3 -c 'import sys, urllib.request as web; print(web.urlopen(sys.argv[1]).read().decode())'"
     run_transcript(
-        code_blocks("README.md", "console")
-        + "$ flotilla kv locate hello | grep group\ngroup:  101\n"
+        code_blocks("README.md", "console").replace("locate hello", "locate hello | grep group\ngroup:  101")
+        + "$ flotilla kv locate hello | grep group\ngroup:  100\n"
         + f"$ {fetch} {dashboard} | grep '<title>'\n"
         + f"$ until {fetch} {dashboard}/api/hosts | grep lmdb; do sleep 0.5; done\n"
         + code_blocks("docs/guides/redis.md", "console")

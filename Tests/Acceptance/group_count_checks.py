@@ -23,9 +23,9 @@ def three_hosts_run_the_examples_for_groups_and_migration(engine):
         pairs = {f"key{number}": "v" * 100_000 for number in range(240)}
         cluster.put_many(list(pairs.items()))
         addresses = sorted(host.address for host in cluster.hosts)
-        add, *isolate = examples("Add groups")
         with Writers(cluster, count=1, rest=0.1) as writers:
-            cluster.run(*add, timeout=120)
+            for words in examples("Add groups"):
+                cluster.run(*words, timeout=120)
             require(5 <= cluster.owners().count(101) <= 11, f"the shards are in {cluster.owners()}")
 
             def rows():
@@ -38,13 +38,23 @@ def three_hosts_run_the_examples_for_groups_and_migration(engine):
             before = cluster.owners()
             require_refusal(cluster.cli("controller", "move", "0-16", "101"), 1, "shard 16")
             require(cluster.owners() == before and not cluster.query()["moves"], "a refused list has moved shards")
+            cluster.run("controller", "move", "8-15", "101")
+            cluster.run("controller", "move", "0-15", "--abort")
+            cluster.wait_settled()
+            cluster.run("controller", "move", "6-7,12", "101", "--wait", timeout=120)
             for words in examples("Migration"):
                 cluster.run(*words, timeout=120)
-            require(all(cluster.owners()[shard] == 101 for shard in [*range(8), 12]), str(cluster.owners()))
+            require(all(cluster.owners()[shard] == 100 for shard in [*range(8), 12]), str(cluster.owners()))
             place = cluster.json("kv", "locate", "hello")
-            require([place[name] for name in ("slot", "shard", "gid", "hosts")] == [866, 0, 101, addresses], str(place))
+            require([place[name] for name in ("slot", "shard", "gid", "hosts")] == [866, 0, 100, addresses], str(place))
 
-            for words in isolate:
+            backup = Path(cluster.path, "backup")
+            cluster.run("backup", "create", "--out", str(backup), timeout=120)
+            report = cluster.run("snapshot", "inspect", str(backup)).decode()
+            counts = [int(count) for count in re.findall(r"^  (\d+) of 16 shards$", report, re.MULTILINE)]
+            require(counts == [cluster.owners().count(gid) for gid in (100, 101)], report)
+
+            for words in examples("Control placement"):
                 cluster.run(*words, timeout=120)
                 if words[:2] == ["controller", "drain"]:
                     wait_for("shard 5 alone", lambda: cluster.owners() == [100] * 5 + [101] + [100] * 10, 90, 0.5)

@@ -73,6 +73,16 @@ import Testing
         #expect(shardCounts == [63, 1] && cluster.map[5].gid == 101 && cluster.activities.isEmpty)
     }
 
+    @Test mutating func moreReplicasMustFitTheGroups() throws {
+        cluster = ModelCluster(hosts: 4)
+        try cluster.registry.apply(.setGroups(minimum: 61))
+        let change = HostChange.configure(replicas: 4, replaceAfterSeconds: nil, mayLower: false)
+        let error = #expect(throws: KvError.self) {
+            try cluster.planner.check(change, of: cluster.registry, now: cluster.now)
+        }
+        #expect(error?.message.contains("at most 46 groups of 4") == true)
+    }
+
     @Test(arguments: [(0, "1 to the number of shards"), (65, "at most 46"), (47, "at most 46")])
     mutating func impossibleCountsAreRefused(count: Int, cause: String) {
         let error = #expect(throws: KvError.self) { try setGroups(count) }

@@ -1,4 +1,4 @@
-package import ArgumentParser
+internal import ArgumentParser
 package import Keyspace
 
 /// Ascending numbers as "0-15,20", or "-" if there are none.
@@ -14,7 +14,7 @@ package func rangesText(_ numbers: [Int]) -> String {
 package func rangesText(_ shards: some Sequence<ShardID>) -> String { rangesText(shards.map(\.index).sorted()) }
 
 /// Reads "0-7,12". The result is ascending, and has no duplicates.
-package func shardList(_ text: String) throws(ValidationError) -> [ShardID] {
+@Sendable package func shardList(_ text: String) throws -> [ShardID] {
     var shards: Set<Int> = []
     for part in text.split(separator: ",", omittingEmptySubsequences: false) {
         let bounds = part.split(separator: "-", maxSplits: 1, omittingEmptySubsequences: false).map { Int($0) ?? -1 }

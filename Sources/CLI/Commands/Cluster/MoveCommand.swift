@@ -72,6 +72,9 @@ struct MoveCommand: AsyncParsableCommand, ControllerChange {
         }
         let client = cluster.makeController()
         let started = try await report { () throws(ClientError) in try await start(to: gid, client) }
+        if shards.allSatisfy({ started.map[$0].gid == gid && started.map[$0].move == nil }) {
+            note("nothing needs to move")
+        }
         var waiter = MoveWaiter(cluster: cluster, shards: shards, target: gid)
         let config = try await waiter.wait(from: started, client)
         if cluster.format == .json { return try confirmJSON(ConfigOutput(config)) }
@@ -79,33 +82,40 @@ struct MoveCommand: AsyncParsableCommand, ControllerChange {
             "OK, config \(config.map.number); \(shardsText(shards)) \(shards.count > 1 ? "are" : "is") in group \(gid)")
     }
 
-    private func start(to gid: GroupID, _ client: ControllerClient) async throws(ClientError) -> HeldMap {
-        try await submit(shards, client) { (shard) throws(ClientError) in try await client.move(shard: shard, to: gid) }
-    }
-
-    private func abortAll(_ client: ControllerClient) async throws(ClientError) -> HeldMap {
-        let config = shards.count > 1 ? try await client.query() : nil
-        let moving = shards.filter {
-            config?.hold?.waiting[$0] != nil || config?.map.row($0).map { $0.move?.phase == .moving } ?? true
-        }
-        return try await submit(moving, client) { (shard) throws(ClientError) in
-            try await client.abortMove(of: shard, acceptsLoss: forceAbort)
-        }
-    }
-
     /// A list that exceeds the shard count changes nothing. Any other refusal ends it at that shard.
+    private func start(to gid: GroupID, _ client: ControllerClient) async throws(ClientError) -> HeldMap {
+        let last = shards[shards.count - 1]
+        let isValid = shards.count > 1 ? try await client.query().map.row(last) != nil : false
+        for (index, shard) in shards.dropLast().enumerated() where isValid {
+            try await submit(shard, after: shards[..<index], to: gid, client)
+        }
+        return try await submit(last, after: isValid ? shards.dropLast() : [], to: gid, client)
+    }
+
+    @discardableResult
     private func submit(
-        _ shards: [ShardID], _ client: ControllerClient, _ request: (ShardID) async throws(ClientError) -> HeldMap
-    ) async throws(ClientError) -> HeldMap {
-        if shards.count == 1 { return try await request(shards[0]) }
+        _ shard: ShardID, after earlier: ArraySlice<ShardID>, to gid: GroupID, _ client: ControllerClient
+    )
+        async throws(ClientError) -> HeldMap
+    {
+        do { return try await client.move(shard: shard, to: gid) } catch {
+            if !earlier.isEmpty { note("the request took effect for \(shardsText(earlier)), and can be repeated") }
+            throw error
+        }
+    }
+
+    /// In a list, a shard whose target has activated it meanwhile is no error.
+    private func abortAll(_ client: ControllerClient) async throws(ClientError) -> HeldMap {
+        if shards.count == 1 { return try await client.abortMove(of: shards[0], acceptsLoss: forceAbort) }
         var config = try await client.query()
-        if let last = shards.last, config.map.row(last) == nil { return try await request(last) }
-        for (index, shard) in shards.enumerated() {
-            do { config = try await request(shard) } catch {
-                if index > 0 {
-                    note("the request took effect for \(shardsText(shards[..<index])), and can be repeated")
-                }
-                throw error
+        func isAbortable(_ shard: ShardID) -> Bool {
+            config.hold?.waiting[shard] != nil || config.map.row(shard).map { $0.move?.phase == .moving } ?? true
+        }
+        // The last shards usually migrate last, so most of them can still be stopped.
+        for shard in shards.reversed() where isAbortable(shard) {
+            do { config = try await client.abortMove(of: shard) } catch {
+                config = try await client.query()
+                if isAbortable(shard) { throw error }
             }
         }
         return config
@@ -121,7 +131,9 @@ struct MoveCommand: AsyncParsableCommand, ControllerChange {
     private func outcome(of shard: ShardID, _ config: HeldMap, _ changes: [MapChange]) -> String {
         // Its source had been given up.
         for case .shards(let shards, .begins) in changes where shards.contains(shard) { return "lost" }
-        guard let move = config.map.row(shard)?.move else { return "it stays where it is" }
+        let row = config.map[shard]
+        if shards.count > 1 { return row.move?.phase == .aborting ? "aborting" : "in group \(row.gid)" }
+        guard let move = row.move else { return "it stays where it is" }
         return switch move.phase {
         case .aborting: "the move to group \(move.to) is being aborted"
         case .rejected:
@@ -129,7 +141,6 @@ struct MoveCommand: AsyncParsableCommand, ControllerChange {
             the move to group \(move.to) ends once group \(move.from) responds; if that group is lost, run \
             `controller give-up \(move.from)`
             """
-        case .collecting where shards.count > 1: "group \(move.to) serves it already"
         case .moving, .collecting: "that move has ended, and another one has begun, to group \(move.to)"
         }
     }

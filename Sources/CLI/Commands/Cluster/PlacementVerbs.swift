@@ -32,10 +32,10 @@ extension ControllerVerb {
         static let configuration = CommandConfiguration(
             commandName: "unpin", abstract: "Unpin shards so that rebalancing can move them.")
         @OptionGroup var cluster: ClusterOptions
-        @Argument var shards: [ShardID]
+        @Argument(help: "Shards, or ranges such as 0-7,12.", transform: shardList) var shards: [[ShardID]]
 
         func run() async throws {
-            let shards = shards
+            let shards = Set(shards.joined()).sorted()
             try await change { (client) throws(ClientError) in try await client.unpin(shards) }
         }
     }

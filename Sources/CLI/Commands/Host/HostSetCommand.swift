@@ -35,6 +35,9 @@ struct HostSetCommand: AsyncParsableCommand {
         if replicas == nil, groups == nil, replaceAfter == nil {
             throw ValidationError("Give --replicas, --groups or --replace-after.")
         }
+        if replicas != nil, groups != nil {
+            throw ValidationError("Change --replicas and --groups one after the other.")
+        }
         if let replicas { try require("--replicas", replicas, in: HostRegistry.Settings.replicasRange) }
         if let groups, groups != "auto", !(1...Limits.shardCountMax).contains(groupMinimum ?? 0) {
             throw ValidationError("--groups takes auto, or a number from 1 to the number of shards, not \"\(groups)\".")
@@ -45,10 +48,7 @@ struct HostSetCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        if groups != nil {
-            let registry = try await cluster.makeController().change(.setGroups(minimum: groupMinimum))
-            if groupMinimum ?? 1 > 1 { await warnIfGroupsCannotHelp(registry) }
-        }
+        if groups != nil { try await setGroups() }
         let change = HostChange.configure(replicas: replicas, replaceAfterSeconds: replaceAfter, mayLower: force)
         // Balancing may wait for disk space although every group has its replicas.
         try await cluster.submit(change, waits: wait) { listing in
@@ -59,8 +59,28 @@ struct HostSetCommand: AsyncParsableCommand {
         }
     }
 
-    private func warnIfGroupsCannotHelp(_ registry: HostRegistry) async {
-        guard let map = try? await cluster.makeController().query().map else { return }
+    private func setGroups() async throws {
+        let client = cluster.makeController()
+        let registry: HostRegistry
+        do { registry = try await client.change(.setGroups(minimum: groupMinimum)) } catch {
+            // An older controller cannot decode the request.
+            guard error.message.contains("\(HostChange.self)") else { throw error }
+            throw ClientError(.failedPrecondition, "--groups needs release 0.5.0; upgrade the hosts, and finalize")
+        }
+        guard let map = try? await client.query().map else { return }
+        if case let fixed = map.pinned.union(map.movedByOperator), !fixed.isEmpty {
+            note(
+                "an operator has placed \(shardsText(fixed)); `flotilla controller unpin \(rangesText(fixed))` releases them"
+            )
+        }
+        let kept = map.groups.filter { $0.value.weight != .one || map.pinned.map(map.destination).contains($0.key) }
+        for gid in kept.keys.sorted() where map.groups.count > groupMinimum ?? 1 {
+            note("group \(gid) is not dissolved while it has a pinned shard, or a weight other than 1")
+        }
+        if groupMinimum ?? 1 > 1 { await warnIfGroupsCannotHelp(registry, map) }
+    }
+
+    private func warnIfGroupsCannotHelp(_ registry: HostRegistry, _ map: ShardMap) async {
         let addresses = map.groups.values.flatMap(\.addresses)
         let sizes = ShardSizes.bytes(in: map, await cluster.makeStatusClient().promptStatuses(addresses))
         let total = sizes.values.reduce(0, +)

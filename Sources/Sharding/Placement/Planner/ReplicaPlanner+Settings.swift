@@ -3,7 +3,14 @@ package import Keyspace
 extension ReplicaPlanner {
     /// Refuses a count that the hosts cannot provide, or that could discard the last good copy.
     package func check(_ change: HostChange, of registry: HostRegistry, now: UInt64) throws(KvError) {
-        if case .setGroups(let count?) = change { try check(groups: count, in: registry) }
+        if case .setGroups(let count?) = change {
+            try check(groups: count, of: registry.settings.replicas, in: registry)
+        }
+        if case .configure(let count?, _, _) = change, count > registry.settings.replicas,
+            let groups = registry.settings.groups
+        {
+            try check(groups: groups, of: count, in: registry)
+        }
         guard case .configure(let count?, _, _) = change, count != registry.settings.replicas,
             let problem = problem(withReplicas: count, in: registry, now: now)
         else { return }
@@ -12,13 +19,13 @@ extension ReplicaPlanner {
         throw KvError(.failedPrecondition, problem)
     }
 
-    private func check(groups count: Int, in registry: HostRegistry) throws(KvError) {
+    private func check(groups count: Int, of replicas: Int, in registry: HostRegistry) throws(KvError) {
         // A host also needs ports for the controller, and for a replica that it replaces.
-        let limit = max(1, registry.activeHostCount * (ManagedHost.replicasMax - 2) / registry.settings.replicas)
+        let limit = max(1, registry.activeHostCount * (ManagedHost.replicasMax - 2) / replicas)
         guard count > limit else { return }
         throw KvError(
             .failedPrecondition,
-            "these hosts can run at most \(limit) groups; add hosts with `flotilla start --join HOST:PORT`")
+            "these hosts can run at most \(limit) groups of \(replicas) replicas; set fewer --groups, or add hosts")
     }
 
     private func problem(raisingTo count: Int, in registry: HostRegistry, now: UInt64) -> String? {
