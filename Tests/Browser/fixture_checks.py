@@ -973,6 +973,9 @@ def keyboard_reaches_everything(browser):
     with Fixture(interval_ms=500, allow_actions=True) as fixture:
         for name in NAMES:
             open_page(browser, fixture.url, name)
+            if name == "overview":
+                # Two tiles appear with the response about the hosts.
+                browser.wait_for("/Last backup/.test(panel.innerText)")
             browser.evaluate("document.activeElement.blur(); window.reached = new Set(); document.addEventListener('focusin', (event) => reached.add(event.target)); 0")
             operable = "[...document.querySelectorAll('a[href], button, input, select, canvas, [tabindex=\"0\"]')].filter((node) => node.checkVisibility() && !node.disabled && node.tabIndex >= 0)"
             count = browser.evaluate(f"{operable}.length")
