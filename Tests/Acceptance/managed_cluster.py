@@ -1,5 +1,6 @@
 """Managed hosts (`flotilla start`) on loopback."""
 
+import contextlib
 import os
 import random
 import signal
@@ -84,11 +85,14 @@ class Host(Node):
         return None
 
     def crash(self):
-        """Kills the supervisor and its replicas, like a power cut."""
+        """Kills the supervisor, its replicas and its backup jobs, like a power cut."""
         if self.process is not None and self.process.poll() is None:
             self.signal(signal.SIGSTOP)
             for pid in self.children():
                 os.kill(pid, signal.SIGKILL)
+                # A backup worker leads a process group, which also holds `backup create` and rclone.
+                with contextlib.suppress(ProcessLookupError):
+                    os.killpg(pid, signal.SIGKILL)
         self.kill()
 
     def stop(self):

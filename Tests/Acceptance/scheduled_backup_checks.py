@@ -35,6 +35,20 @@ def pause(cluster):
     return state["backups"]
 
 
+def stall_uploads(bucket):
+    """Returns two events: an upload has started, and its client has closed the connection."""
+    started, ended = threading.Event(), threading.Event()
+
+    def stall(connection):
+        started.set()
+        connection.settimeout(100)
+        connection.recv(1)
+        ended.set()
+
+    bucket.before_chunk = stall
+    return started, ended
+
+
 def require_refusal(cluster, source, reason):
     code, _, error = cluster.cli("init", "--from", str(source), "--timeout", "50")
     require(code == 1 and reason in error, f"--from {source}: exit {code}: {error}")
@@ -195,14 +209,7 @@ def backups_in_s3_need_their_seal_and_a_failed_upload_spares_other_files(engine)
 def scheduled_backups_spare_the_data_disk_and_end_with_their_host(engine):
     own_mounts()
     with ManagedCluster(engine, hosts=1) as cluster, strict_s3_server() as bucket:
-        environment, started, ended = s3_environment(bucket.server_port), threading.Event(), threading.Event()
-
-        def stall(connection):
-            started.set()
-            connection.settimeout(100)
-            connection.recv(1)
-            ended.set()
-
+        environment = s3_environment(bucket.server_port)
         [host] = cluster.hosts
         os.mkdir(host.directory)
         subprocess.run(["mount", "-t", "tmpfs", "-o", "size=500m", "tmpfs", host.directory], check=True)
@@ -215,7 +222,7 @@ def scheduled_backups_spare_the_data_disk_and_end_with_their_host(engine):
             require(not pause(cluster) and not list(Path(host.directory).glob("backups/*/*")), "files were left")
 
             subprocess.run(["mount", "-o", "remount,size=2g", host.directory], check=True)
-            bucket.before_chunk = stall
+            started, ended = stall_uploads(bucket)
             cluster.run("backup", "schedule", "--to", "s3://backups")
             require(started.wait(60), "no upload has started")
             require(list(Path(host.directory).glob("flotilla-staging-*")), "nothing was staged")
@@ -233,6 +240,18 @@ def scheduled_backups_spare_the_data_disk_and_end_with_their_host(engine):
         finally:
             host.crash()
             subprocess.run(["umount", "--lazy", host.directory], check=True)
+
+
+@check(["sqlite"])
+def a_simulated_power_cut_ends_a_running_backup(engine):
+    """Any check that schedules a backup may end while it runs, and must leave no process."""
+    with ManagedCluster(engine, hosts=1, shards=2) as cluster, strict_s3_server() as bucket:
+        started, ended = stall_uploads(bucket)
+        cluster.init("--replicas", "1", environment=s3_environment(bucket.server_port))
+        cluster.run("backup", "schedule", "--every", "1h", "--keep", "1", "--to", "s3://backups")
+        require(started.wait(60), "no upload has started")
+        cluster.hosts[0].crash()
+        require(ended.wait(20), "the upload continues after the power cut")
 
 
 @check(["mixed"])
