@@ -4,6 +4,7 @@ import ctypes
 import os
 import signal
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
 from checks import check
@@ -216,6 +217,30 @@ def database_that_fills_a_disk_moves_to_a_larger_host_and_to_proxy_mode(engine):
                        capture_output=True, timeout=120)
         require(sharded.get("k") == "v", "the keys still share a hash tag")
         require_values(sharded.host, values)
+
+
+@check(["rocksdb"])
+def listing_never_pairs_a_change_with_earlier_activities(engine):
+    """A listing without activities means that placement is complete. A join is stored like a pause."""
+    with one_host(engine, shards=4).up() as cluster, ThreadPoolExecutor(5) as pool:
+        def pause_and_resume():
+            for _ in range(300):
+                cluster.probe.change_hosts("pause")
+                cluster.probe.change_hosts("resume")
+                wait_for("a round", lambda: not cluster.probe.hosts()["overview"]["activities"], pause=0.001)
+
+        def count_paused_listings():
+            count = 0
+            while not changes.done():
+                overview = cluster.probe.hosts()["overview"]
+                require(overview["activities"] or not overview["paused"], "paused placement has no activity")
+                count += overview["paused"]
+            return count
+
+        changes = pool.submit(pause_and_resume)
+        readers = [pool.submit(count_paused_listings) for _ in range(4)]
+        changes.result()
+        require(sum(reader.result() for reader in readers), "no listing saw a pause")
 
 
 @check(["lmdb"], waits=True)

@@ -74,5 +74,10 @@ class Probe:
         listing = json.loads(hosts_pb2.HostsDocument.FromString(self.call_controller("Hosts/List", request)).json)
         return listing or {}
 
+    def change_hosts(self, name):
+        """Submits a change without arguments, such as "pause"."""
+        request = hosts_pb2.HostsDocument(json=json.dumps({name: {}})).SerializeToString()
+        self.call_controller("Hosts/Change", request)
+
     def is_ready(self, address):
         return self.call(address, "/grpc.health.v1.Health/Check") == SERVING

@@ -27,8 +27,11 @@ package final class PlacementService: ControllerExtension {
         var planner: ReplicaPlanner = ReplicaPlanner(now: 0)
         var registry: HostRegistry?
         var changedAt: UInt64 = 0
-        /// `nil` until a round has seen the latest change by an operator or a host.
+        /// Of the latest round, which read the registry at `plannedRevision`.
         var activities: [HostOverview.Activity]?
+        var plannedRevision: UInt64 = 0
+        /// The revision of the latest change by an operator or a host. That change may still be in flight, or have failed.
+        var requestedRevision: UInt64 = 0
         var requesting: [ReplicaPlan.Action] = []
         /// Why a group has refused the latest request.
         var refusals: [GroupID: String] = [:]
@@ -89,16 +92,21 @@ package final class PlacementService: ControllerExtension {
         return registry
     }
 
-    private func replan() {
-        state.withLock { $0.activities = nil }
-        wakeup.signal()
+    /// A listing can read the change before `store` returns, so the activities are marked as outdated first.
+    private func storeAndReplan(_ changed: HostRegistry) async throws -> HostRegistry {
+        state.withLock { $0.requestedRevision = max($0.requestedRevision, changed.revision + 1) }
+        defer { wakeup.signal() }
+        return try await store(changed)
     }
 
     // MARK: - Requests
 
     func list() async throws -> HostListing? {
         guard case (let registry?, let held) = try await read() else { return nil }
-        let (planner, activities) = state.withLock { ($0.planner, $0.activities) }
+        let (planner, activities) = state.withLock { state in
+            let current = min(state.requestedRevision, registry.revision)...registry.revision
+            return (state.planner, current.contains(state.plannedRevision) ? state.activities : nil)
+        }
         let pending = HostOverview.Activity(subject: "cluster", text: "checking the replicas", waiting: false)
         return HostListing(
             registry: registry,
@@ -119,8 +127,7 @@ package final class PlacementService: ControllerExtension {
         if case .setGroups = change { try VersionGate.checkFeature(.groupMinimum, active: version) }
         try state.withLock { $0.planner }.check(change, of: stored, now: monotonicTime())
         if case .backup = change { return try await store(registry) }
-        defer { replan() }
-        return try await store(registry)
+        return try await storeAndReplan(registry)
     }
 
     func receive(_ report: HostReport) async throws -> ReportResponse {
@@ -134,8 +141,7 @@ package final class PlacementService: ControllerExtension {
         if let rejection = registry.admit(report) { return ReportResponse(rejection: rejection) }
         let hasNews = state.withLock { $0.planner.record(report, now: monotonicTime()) }
         if registry != stored {
-            registry = try await store(registry)
-            replan()
+            registry = try await storeAndReplan(registry)
         } else if hasNews {
             wakeup.signal()
         }
@@ -190,7 +196,7 @@ package final class PlacementService: ControllerExtension {
             let refusals = state.refusals.sorted { $0.key < $1.key }.map {
                 HostOverview.Activity(subject: registry[group: $0]?.name ?? "", text: "retrying: \($1)", waiting: false)
             }
-            if state.registry?.revision == registry.revision { state.activities = plan.activities + refusals }
+            (state.activities, state.plannedRevision) = (plan.activities + refusals, registry.revision)
             return plan
         }
         for action in plan.actions { perform(action, in: map) }
