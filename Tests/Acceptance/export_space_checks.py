@@ -103,8 +103,8 @@ def small_disk_of_a_host_delays_its_rebuild_until_it_grows(engine):
     own_mounts()
     with ManagedCluster(engine, flags=["--log-level", "info"]) as cluster:
         cluster.init("--shards", "16")
-        # The files fit, but each value takes a whole page in LMDB.
-        for batch in range(4):
+        # The files fit, but each value takes a whole page in LMDB. The 195 MiB exceed the disk with its reserve files.
+        for batch in range(5):
             cluster.put_many([(f"key{batch}-{number}", "x" * 2_100) for number in range(10_000)])
         cluster.run("group", "compact", "--force", timeout=240)
         host = cluster.hosts[2]
