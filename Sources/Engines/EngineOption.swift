@@ -18,7 +18,8 @@ public struct EngineOption: Hashable, Sendable {
     public init(_ name: String, _ range: ClosedRange<Int>) { (self.name, self.range) = (Self.normalized(name), range) }
 
     /// A size, which may be written as in flags: 16KiB. The range, the value and a bare number count `unitBytes`.
-    package init(_ name: String, _ range: ClosedRange<Int>, unitBytes: Int) {
+    public init(_ name: String, _ range: ClosedRange<Int>, unitBytes: Int) {
+        precondition(unitBytes > 0, "unitBytes must be positive")
         self.init(name, range)
         self.unitBytes = unitBytes
     }
@@ -33,7 +34,8 @@ public struct EngineOption: Hashable, Sendable {
         let size = unitBytes.flatMap { unit in byteSize(text).flatMap { Int(exactly: $0 / Double(unit)) } }
         let value = choices.isEmpty ? Int(text) ?? size : choices.firstIndex(of: text.lowercased())
         if let value, range.contains(value) { return value }
-        let unit = unitBytes.map { " \($0 == 1 << 20 ? "MiB" : "bytes"), also written with KiB, MiB or GiB" } ?? ""
+        let names = [1: "bytes", 1 << 10: "KiB", 1 << 20: "MiB", 1 << 30: "GiB"]
+        let unit = unitBytes.map { " \(names[$0] ?? "units of \($0) bytes"), also written with KiB, MiB or GiB" } ?? ""
         let allowed =
             choices.isEmpty ? "\(range.lowerBound) to \(range.upperBound)\(unit)" : choices.joined(separator: ", ")
         throw Invalid("\(name) takes \(allowed), not \(text.debugDescription)")
