@@ -5,7 +5,7 @@ import Glibc
 
 /// An open LevelDB, which is thread-safe. It closes when the engine and all snapshots have released it.
 final class Database: @unchecked Sendable {
-    static let blockSize: EngineOption = EngineOption("block_size", 1_024...(1 << 20))
+    static let blockSize: EngineOption = EngineOption("block_size", 1_024...(1 << 20), unitBytes: 1)
 
     private(set) var raw: OpaquePointer?
     private let cache: OpaquePointer
@@ -18,6 +18,7 @@ final class Database: @unchecked Sendable {
         if let scratch {
             do { try Self.mirror(path, to: scratch) } catch { throw EngineError("copying \(path): \(error)") }
         }
+        do { try trimTornRecords(in: scratch ?? path) } catch { throw EngineError("recovering \(path): \(error)") }
         let options = leveldb_options_create()
         defer { leveldb_options_destroy(options) }
         leveldb_options_set_create_if_missing(options, readOnly ? 0 : 1)
@@ -28,6 +29,7 @@ final class Database: @unchecked Sendable {
         leveldb_options_set_max_open_files(options, Int32(tuning.openFiles))
         leveldb_options_set_block_size(options, tuning.overrides[Self.blockSize] ?? 4_096)
         raw = try call { leveldb_open(options, scratch ?? path, $0) }
+        if !readOnly { for directory in [path, "\(path)/.."] { try syncDirectory(directory) } }
     }
 
     deinit {
