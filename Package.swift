@@ -48,7 +48,7 @@ var products: [Product] = [
     .library(name: "RaftLog", targets: ["RaftLog", "RaftHost"]),
     .executable(name: "flotilla-sim", targets: ["flotilla-sim"]),
     .executable(name: "replicated-counter", targets: ["replicated-counter"]),
-    // Preloaded into the programs that the fault tests watch.
+    // Preloaded into the writers of the power-cut tests.
     .library(name: "WriteRecorder", type: .dynamic, targets: ["WriteRecorder"]),
 ]
 
@@ -131,12 +131,13 @@ var targets: [Target] = [
         ],
         exclude: [
             "CChecksum", "CZstd", "Conformance", "LMDB/CLMDB", "RocksDB/CMemtable", "RocksDB/CRocksDB",
-            "SQLite/CSQLite",
+            "SQLite/CSQLite", "WriteRecorder",
         ],
         swiftSettings: settings),
     .target(
         name: "EngineConformance", dependencies: ["Engines"], path: "Sources/Engines/Conformance",
         swiftSettings: settings),
+    .target(name: "WriteRecorder", path: "Sources/Engines/WriteRecorder"),
     .testTarget(
         name: "EnginesTests",
         dependencies: [
@@ -162,11 +163,10 @@ var targets: [Target] = [
         name: "EngineBenchTests", dependencies: ["FlotillaEngineBench", "Engines", argumentParser], swiftSettings: tests
     ),
 
-    // What crashes, power cuts, full disks and damage leave: child programs, a recorder of writes that is
-    // preloaded into them, and the long runs of scripts/check durability.
+    // Damaged files and dropped shards, for the built-in engines.
     .target(
-        name: "FlotillaEngineFaults", dependencies: ["Engines"], path: "Tests/EngineFaults", swiftSettings: settings),
-    .target(name: "WriteRecorder", path: "Tests/WriteRecorder", publicHeadersPath: "include"),
+        name: "FlotillaEngineFaults", dependencies: ["EngineConformance", "Engines"], path: "Tests/EngineFaults",
+        swiftSettings: settings),
 
     // Raft: the pure core and replica driver, and the shell that runs them.
     .target(
@@ -323,7 +323,7 @@ var targets: [Target] = [
         name: "FlotillaInspectFixtures",
         dependencies: [
             "FlotillaDataModel", "FlotillaInspect", "FlotillaEngineFaults", "Engines", "Keyspace", "RaftLog",
-            "FlotillaSharding",
+            "EngineConformance", "FlotillaSharding",
         ],
         path: "Tests/InspectFixtures", swiftSettings: settings),
     .testTarget(
@@ -331,7 +331,7 @@ var targets: [Target] = [
         dependencies: [
             "FlotillaTestTraits", "FlotillaDataModel", "Keyspace", "Bytes", "FlotillaInspect",
             "FlotillaInspectFixtures", "test-tool",
-            "FlotillaEngineFaults", "FlotillaInspectCommands",
+            "EngineConformance", "FlotillaInspectCommands",
             "Engines",
             "RaftLog", "FlotillaSharding",
         ],
@@ -360,7 +360,7 @@ var targets: [Target] = [
     .executableTarget(
         name: "test-tool",
         dependencies: [
-            "Engines", "FlotillaCommandSupport", "FlotillaEngineBench", "FlotillaEngineFaults",
+            "EngineConformance", "Engines", "FlotillaCommandSupport", "FlotillaEngineBench", "FlotillaEngineFaults",
             "FlotillaInspectCommands", "FlotillaInspectFixtures", "FlotillaSharding", "Keyspace", "RaftLog",
             argumentParser,
         ],

@@ -23,6 +23,9 @@ let package: Package = Package(
             dependencies: ["LevelDBEngine", .product(name: "FlotillaProgram", package: "flotilla")]),
         .executableTarget(
             name: "conformance",
-            dependencies: ["LevelDBEngine", .product(name: "EngineConformance", package: "flotilla")]),
+            dependencies: [
+                "LevelDBEngine", .product(name: "EngineConformance", package: "flotilla"),
+                .product(name: "WriteRecorder", package: "flotilla"),
+            ]),
     ]
 )

@@ -11,7 +11,7 @@ from checks import check
 from cluster_fixtures import fixture_cluster, unpack
 from docs_checks import run_transcript
 from engine_checks import file_contents
-from harness import ROOT, Node, Writers, free_ports, require
+from harness import ROOT, Node, Writers, built, free_ports, require
 from managed_cluster import ManagedCluster, one_host, two_groups
 from managed_host_checks import engines, require_refusal
 from sample_checks import compile_sample, run, swiftc
@@ -74,7 +74,7 @@ def exercise(program):
         cluster.put_many(PAIRS)
         host, backup = cluster.host, f"{cluster.path}/backup"
         host.kill(signal.SIGTERM)
-        host.program, host.engine, host.flags = program, "leveldb", ["--convert", "--engine-option=block_size=8192"]
+        host.program, host.engine, host.flags = program, "leveldb", ["--convert", "--engine-option=block_size=8KiB"]
         host.start()
         cluster.wait_placed(lambda hosts: engines(hosts, host) == {"leveldb"})
         cluster.ready()
@@ -124,11 +124,12 @@ def require_hand_run_version_gate(program):
         require_refusal(new.cli("init", "--adopt", old.endpoints, "--resp-mode=proxy", "--timeout=60"), 1, refusal)
 
 
-# The unit tests are the only product that builds EngineConformance.
-@check(["leveldb"], builds=["flotilla", "flotillaPackageTests"], slow="it compiles a program")
+# test-tool builds EngineConformance.
+@check(["leveldb"], builds=["flotilla", "test-tool", "WriteRecorder"], slow="it compiles a program")
 def outside_engine_passes_conformance(engine):
     with tempfile.TemporaryDirectory() as directory:
-        run(compile_example(directory, "conformance"))
+        shutil.copy(built("libWriteRecorder.so"), directory)
+        run(compile_example(directory, "conformance"), "3")
 
 
 @check(["leveldb"], builds=["flotilla"], slow="it compiles a program")

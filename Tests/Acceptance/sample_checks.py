@@ -60,8 +60,8 @@ def released_counter_sample_runs(release: str) -> None:
         run(program, "--engine", "lmdb", "--directory", f"{directory}/data", "--increments", "200")
 
 
-# The unit tests are the only product that builds EngineConformance.
-@check(releases_with("LibraryTour"), builds=["flotilla", "flotillaPackageTests"])
+# test-tool builds EngineConformance.
+@check(releases_with("LibraryTour"), builds=["flotilla", "test-tool"])
 def released_library_sample_runs(release: str) -> None:
     with Cluster("lmdb", replicas=1, controllers=1, shards=4) as cluster:
         program = compile_sample(SAMPLES / release / "LibraryTour", cluster.path)

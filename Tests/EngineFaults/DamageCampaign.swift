@@ -1,3 +1,4 @@
+import EngineConformance
 public import Engines
 import Foundation
 
@@ -67,7 +68,7 @@ public struct DamageCampaign: Sendable {
             try withScratchDirectory { place in
                 let original = "\(place)/original"
                 try emptyDirectory(original)
-                let made = try ChildProgram.run(["make", kind.rawValue, original, "\(seed)", ending])
+                let made = try ChildProgram.testTool.run(["make", kind.rawValue, original, "\(seed)", ending])
                 guard made.end == (ending == "kill" ? .signalled(SIGKILL) : .exited(0)) else {
                     throw BrokenRule("\(kind), seed \(seed): the content can't be made: \(made)")
                 }
@@ -95,7 +96,7 @@ public struct DamageCampaign: Sendable {
 
     private func look(_ copy: String) throws -> (Verdict, String) {
         let before: [String: Data] = try fileContents(of: copy)
-        let outcome = try ChildProgram.run(["read", kind.rawValue, copy, "\(seed)"], seconds: 30)
+        let outcome = try ChildProgram.testTool.run(["read", kind.rawValue, copy, "\(seed)"], seconds: 30)
         let answer = String(outcome.lines.last ?? "")
         switch outcome.end {
         case .timedOut, .signalled(SIGXCPU): return (.hung, "no end in time")

@@ -1,4 +1,5 @@
-public import Engines
+package import EngineConformance
+package import Engines
 import Foundation
 
 /// What is done to the files of a directory, one step for each damaged copy: each file cut at each sixteenth (or at some
@@ -28,7 +29,7 @@ public struct DamagePlan: Sendable {
     ///   - directory: read with all below it; empty files are left out.
     ///   - kind: the engine whose structures its files have, if any.
     ///   - enginePrefix: how the paths of that engine's files begin.
-    public init(
+    package init(
         of directory: String, _ kind: EngineName?, enginePrefix: String = "", flips: Int, cutsPerFile: Int = 16,
         using random: inout SeededRandom
     ) throws {

@@ -1,3 +1,4 @@
+import EngineConformance
 public import Engines
 internal import Foundation
 

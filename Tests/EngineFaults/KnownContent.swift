@@ -1,3 +1,4 @@
+import EngineConformance
 public import Engines
 import Foundation
 

@@ -1,4 +1,4 @@
-import FlotillaEngineFaults
+import EngineConformance
 import Foundation
 import Testing
 

@@ -1,5 +1,5 @@
+import EngineConformance
 import Engines
-import FlotillaEngineFaults
 import Testing
 
 /// Implements only the requirements without a default.

@@ -1,5 +1,5 @@
+import EngineConformance
 import Engines
-import FlotillaEngineFaults
 import FlotillaTestTraits
 import Foundation
 import Testing

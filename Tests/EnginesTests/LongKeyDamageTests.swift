@@ -1,6 +1,5 @@
 #if LMDB
     import Engines
-    import FlotillaEngineFaults
     import Foundation
     import Testing
 

@@ -1,3 +1,4 @@
+import EngineConformance
 import Engines
 import FlotillaEngineFaults
 import FlotillaTestTraits
@@ -10,7 +11,7 @@ import Testing
 @Suite(.serialized) struct PowerCutTests {
     @Test(.optimizedOnly, arguments: EngineName.durable) func everySyncedBatchSurvivesAPowerCut(kind: EngineName) throws
     {
-        let report = try PowerCutCampaign(kind, batches: 40).run(seeds: 1..<2, statesPerLife: 15)
+        let report = try PowerCutCampaign(kind, in: .testTool, batches: 40).run(seeds: 1..<2, statesPerLife: 15)
         let broken = report.failures.filter { !$0.isRefusal }
         #expect(broken.isEmpty, "\(broken.map(\.description).joined(separator: "\n"))")
         let refused = report.failures.filter { $0.isRefusal }
@@ -28,16 +29,17 @@ import Testing
     @Test(.optimizedOnly, arguments: EngineName.durable) func whatAnEngineShowsAfterOpeningIsDurable(kind: EngineName)
         throws
     {
-        let report = try PowerCutCampaign(kind, batches: 40).runReopened(seeds: 2..<3, killsPerLife: 8)
+        let report = try PowerCutCampaign(kind, in: .testTool, batches: 40).runReopened(seeds: 2..<3, killsPerLife: 8)
         #expect(report.failures.isEmpty, "\(report.failures.map(\.description).joined(separator: "\n"))")
         #expect(report.states == 16)
-        let lying = try PowerCutCampaign(kind, batches: 40, isDiskLying: true).runReopened(
+        let lying = try PowerCutCampaign(kind, in: .testTool, batches: 40, isDiskLying: true).runReopened(
             seeds: 1..<2, killsPerLife: 2)
         #expect(!lying.failures.isEmpty, "a disk that drops syncs went unnoticed")
     }
 
     @Test(.optimizedOnly, arguments: EngineName.durable) func aDiskThatDropsSyncsIsFoundOut(kind: EngineName) throws {
-        let report = try PowerCutCampaign(kind, batches: 40, isDiskLying: true).run(seeds: 1..<2, statesPerLife: 8)
+        let report = try PowerCutCampaign(kind, in: .testTool, batches: 40, isDiskLying: true).run(
+            seeds: 1..<2, statesPerLife: 8)
         #expect(!report.failures.isEmpty, "\(report)")
     }
 }

@@ -1,3 +1,4 @@
+import EngineConformance
 import Engines
 import FlotillaEngineFaults
 import Foundation
@@ -8,7 +9,7 @@ import Testing
 /// scripts/check durability runs many more rounds.
 @Suite(.serialized) struct ProcessKillTests {
     @Test(arguments: EngineName.durable) func everySyncedBatchSurvivesKill(kind: EngineName) throws {
-        for round in 0..<6 { try ProcessKillCampaign(kind).round(round) }
+        for round in 0..<6 { try ProcessKillCampaign(kind, in: .testTool).round(round) }
     }
 }
 

@@ -1,4 +1,5 @@
 #if RocksDB
+    import EngineConformance
     import FlotillaEngineFaults
     import Engines
     import Foundation

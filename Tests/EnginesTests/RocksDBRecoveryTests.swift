@@ -1,4 +1,5 @@
 #if RocksDB
+    import EngineConformance
     import Engines
     import FlotillaEngineFaults
     import Foundation
@@ -86,7 +87,7 @@
             try withScratchDirectory { place in
                 try FileManager.default.createDirectory(
                     atPath: "\(place)/lived/engine", withIntermediateDirectories: true)
-                let trace = try PowerCutCampaign(.rocksdb).record(in: place, seed: 1)
+                let trace = try PowerCutCampaign(.rocksdb, in: .testTool).record(in: place, seed: 1)
                 var (created, unsynced) = (0, Set<String>())
                 for (call, name) in zip(trace.calls, trace.fileNames) where name.hasSuffix(".log") {
                     switch call {

@@ -1,5 +1,5 @@
 #if LMDB || SQLite
-    import FlotillaEngineFaults
+    import EngineConformance
     import FlotillaTestTraits
     import Testing
 

@@ -1,5 +1,4 @@
 import Engines
-import FlotillaEngineFaults
 import FlotillaInspectFixtures
 import Foundation
 import Testing

@@ -1,5 +1,5 @@
+import EngineConformance
 import Engines
-import FlotillaEngineFaults
 import FlotillaInspect
 import FlotillaInspectFixtures
 import FlotillaTestTraits

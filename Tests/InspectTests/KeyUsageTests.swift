@@ -1,7 +1,7 @@
 import Bytes
+import EngineConformance
 import Engines
 import FlotillaDataModel
-import FlotillaEngineFaults
 import FlotillaInspect
 import FlotillaInspectCommands
 import FlotillaInspectFixtures

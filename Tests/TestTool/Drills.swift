@@ -3,8 +3,8 @@
 // The long runs behind scripts/check drills: every file of a directory of each engine, of a snapshot and of a backup
 // cut at each sixteenth, and N bits flipped in each; `inspect` and `verify` read what is left.
 
+import EngineConformance
 import FlotillaCommandSupport
-import FlotillaEngineFaults
 import FlotillaInspectFixtures
 import Foundation
 

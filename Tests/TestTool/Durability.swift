@@ -3,6 +3,7 @@
 // The long runs behind scripts/check durability: N kills, about 4 N power cuts and 4 N damaged copies for each engine;
 // then N / 2 cycles of filling and dropping a shard of 64 MiB.
 
+import EngineConformance
 import Engines
 import FlotillaCommandSupport
 import FlotillaEngineFaults
@@ -34,29 +35,16 @@ func runDurability(_ arguments: [String]) throws {
     }
 
     var isWell = true
+    func fail(_ line: String) {
+        isWell = false
+        note(line)
+    }
     for kind in engines {
         if only == nil || only == "kill" {
-            var failures = 0
-            var batches = 0
-            for round in 0..<rounds {
-                do { batches += try ProcessKillCampaign(kind).round(round) } catch {
-                    failures += 1
-                    note("\(error)")
-                }
-            }
-            isWell = isWell && failures == 0
-            say("\(kind) kill: \(rounds) rounds, \(batches) batches found, \(failures) failed")
+            ProcessKillCampaign(kind, in: .testTool).summarize(rounds: rounds, onFailure: fail)
         }
         if only == nil || only == "power" {
-            let lives = UInt64(max(1, rounds / 25))
-            let report = try PowerCutCampaign(kind).run(seeds: seed..<seed + lives, statesPerLife: 50)
-            for line in report.failures.map(\.description) + report.refusedTornManifest { note(line) }
-            isWell = isWell && report.failures.isEmpty
-            say("\(kind) power: \(report)")
-            let reopened = try PowerCutCampaign(kind).runReopened(seeds: seed..<seed + lives, killsPerLife: 20)
-            for line in reopened.failures.map(\.description) + reopened.refusedTornManifest { note(line) }
-            isWell = isWell && reopened.failures.isEmpty
-            say("\(kind) power after a kill: \(reopened)")
+            try PowerCutCampaign(kind, in: .testTool).summarize(rounds: rounds, seed: seed, onFailure: fail)
         }
         if only == nil || only == "damage" {
             let report = try DamageCampaign(kind, seed: seed).run(flips: 2 * rounds)

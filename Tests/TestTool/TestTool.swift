@@ -18,6 +18,3 @@ enum TestTool {
         }
     }
 }
-
-/// Unbuffered, because the process may be killed next.
-func say(_ line: String) { FileHandle.standardOutput.write(Data("\(line)\n".utf8)) }

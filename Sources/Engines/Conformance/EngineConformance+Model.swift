@@ -13,7 +13,7 @@ extension EngineConformance {
 private struct RandomHistory {
     typealias Model = [FamilyID: [[UInt8]: [UInt8]]]
 
-    var random: SeededGenerator
+    var random: SeededRandom
     let bench: Workbench
     var engine: (any StorageEngine)?
     var model: Model = [:]
@@ -24,7 +24,7 @@ private struct RandomHistory {
     private var moves = 0
 
     init(seed: UInt64, bench: Workbench) {
-        random = SeededGenerator(seed: seed)
+        random = SeededRandom(seed: seed)
         self.seed = seed
         self.bench = bench
     }

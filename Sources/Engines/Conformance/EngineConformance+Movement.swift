@@ -81,7 +81,7 @@ extension EngineConformance {
         Check("aDamagedExportIsRefusedAndTheFamilyIsLeftEmpty") { bench in
             try bench.withEngine { engine in
                 try engine.createFamily(Families.first)
-                var random = SeededGenerator(seed: 3)
+                var random = SeededRandom(seed: 3)
                 var batch = WriteBatch()
                 for number in 0..<300 {
                     batch.put(Families.first, key: bytes("key \(number)"), value: random.bytes(8_000))
@@ -153,12 +153,12 @@ extension EngineConformance {
 
     /// What one engine exports, another loads: same pairs, same hash.
     public static func checkRoundTrip(from source: EngineConformance, to target: EngineConformance) throws {
-        try Workbench.temporary { path in
+        try withScratchDirectory { path in
             let from = try source.opener(try makeDirectory("\(path)/from"), false)
             let to = try target.opener(try makeDirectory("\(path)/to"), false)
             try from.createFamily(Families.first)
             try to.createFamily(Families.second)
-            var random = SeededGenerator(seed: 11)
+            var random = SeededRandom(seed: 11)
             for round in 0..<5 {
                 var batch = WriteBatch()
                 for _ in 0..<40 {

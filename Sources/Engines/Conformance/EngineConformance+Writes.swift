@@ -35,7 +35,7 @@ extension EngineConformance {
                 var keys: [[UInt8]] = (0...255).map { [UInt8($0)] }
                 keys += [[0, 0], [0, 255], [127, 0], [128, 0], [255, 0], [255, 255], [255, 255, 255]]
                 var batch = WriteBatch()
-                var random = SeededGenerator(seed: 4)
+                var random = SeededRandom(seed: 4)
                 for key in keys.shuffled(using: &random) { batch.put(Families.first, key: key, value: key) }
                 try engine.write(batch, durability: .synced)
                 let expected = keys.sorted { $0.lexicographicallyPrecedes($1) }

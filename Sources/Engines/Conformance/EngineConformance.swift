@@ -57,7 +57,7 @@ public struct EngineConformance: Sendable, CustomStringConvertible {
 
     /// Holds the engine to one rule, in a temporary directory that is gone afterwards.
     public func run(_ check: Check) throws {
-        try Workbench.temporary { path in
+        try withScratchDirectory { path in
             try check.body(Workbench(suite: self, path: path))
         }
     }
@@ -79,13 +79,6 @@ struct Workbench: Sendable {
 
     /// The engine's own directory.
     var engineDirectory: String { "\(path)/engine" }
-
-    static func temporary<Result>(_ body: (String) throws -> Result) throws -> Result {
-        let path = "\(NSTemporaryDirectory())/flotilla-conformance-\(UUID().uuidString)"
-        try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
-        defer { removeTree(path, itself: true) }
-        return try body(path)
-    }
 
     /// A new, empty directory.
     func directory(_ name: String) throws -> String {
@@ -203,23 +196,5 @@ extension ReadView {
             return true
         }
         return pairs
-    }
-}
-
-/// SplitMix64: a check's whole randomness is its seed.
-struct SeededGenerator: RandomNumberGenerator {
-    private var state: UInt64
-    init(seed: UInt64) { state = seed }
-
-    mutating func next() -> UInt64 {
-        state &+= 0x9e37_79b9_7f4a_7c15
-        var mixed = state
-        mixed = (mixed ^ (mixed >> 30)) &* 0xbf58_476d_1ce4_e5b9
-        mixed = (mixed ^ (mixed >> 27)) &* 0x94d0_49bb_1331_11eb
-        return mixed ^ (mixed >> 31)
-    }
-
-    mutating func bytes(_ count: Int) -> [UInt8] {
-        (0..<count).map { _ in UInt8.random(in: 0...255, using: &self) }
     }
 }

@@ -1,3 +1,4 @@
+import EngineConformance
 import Engines
 import FlotillaEngineFaults
 import Foundation

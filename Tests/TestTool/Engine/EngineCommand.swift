@@ -11,6 +11,7 @@
 //
 // Writers say on standard output what is durable from then on (`Promises`). The others answer with one line.
 
+import EngineConformance
 import Engines
 import FlotillaEngineFaults
 import Foundation
@@ -21,12 +22,10 @@ func runEngineCommand(_ arguments: [String]) throws {
         exit(64)
     }
     let directory = arguments[2]
+    let argument = arguments.count > 4 ? arguments[4] : ""
+    if try runCrashChild(arguments[0], kind, directory, seed: seed, argument) { return }
 
-    switch (arguments[0], arguments.count > 4 ? arguments[4] : "") {
-    case ("write", _): try writeUntilKilled(kind, directory, seed: seed)
-    case ("record", let batches): try writeAndEnd(kind, directory, seed: seed, batches: Int(batches) ?? 60)
-    case ("reopen", _): try reopen(kind, directory)
-    case ("check", let promises): say(check(kind, directory, seed: seed, promises))
+    switch (arguments[0], argument) {
     case ("fill", let ballast): say(fill(kind, directory, seed: seed, ballast: ballast))
     case ("tight", _):
         var test = try TightCompaction(kind, directory, seed: seed)

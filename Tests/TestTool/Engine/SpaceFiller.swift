@@ -1,5 +1,5 @@
+import EngineConformance
 import Engines
-import FlotillaEngineFaults
 import Foundation
 
 /// Fills the disk, looks, makes room by removing `ballast`, and goes on: first in the open engine, then, with the disk

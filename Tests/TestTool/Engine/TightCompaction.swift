@@ -1,5 +1,5 @@
+import EngineConformance
 import Engines
-import FlotillaEngineFaults
 import Foundation
 
 /// Compacts a family that is much larger than the free space. The directory must be on a small file system of its own.

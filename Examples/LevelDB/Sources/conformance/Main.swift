@@ -1,17 +1,8 @@
 import EngineConformance
-import Engines
+import Glibc
 import LevelDBEngine
 
 @main
 enum Main {
-    static func main() throws {
-        try LevelDBEngine.descriptor.register()
-        let suite = EngineConformance(LevelDBEngine.descriptor.name)
-        for check in EngineConformance.checks { try suite.run(check) }
-        for other in EngineName.durable.map({ EngineConformance($0) }) {
-            try EngineConformance.checkRoundTrip(from: suite, to: other)
-            try EngineConformance.checkRoundTrip(from: other, to: suite)
-        }
-        print("\(EngineConformance.checks.count) checks passed")
-    }
+    static func main() { exit(runConformance(engine: LevelDBEngine.descriptor)) }
 }

@@ -1,14 +1,15 @@
-import Foundation
-import Synchronization
+internal import Engines
+internal import Foundation
+internal import Synchronization
 
 /// How a child process ended, and what it had said by then.
-public struct ChildOutcome: Sendable {
-    public enum End: Sendable, Equatable, CustomStringConvertible {
+package struct ChildOutcome: Sendable {
+    package enum End: Sendable, Equatable, CustomStringConvertible {
         case exited(Int32)
         case signalled(Int32)
         case timedOut
 
-        public var description: String {
+        package var description: String {
             switch self {
             case .exited(let code): "exit \(code)"
             case .signalled(let number): "signal \(number)"
@@ -17,28 +18,40 @@ public struct ChildOutcome: Sendable {
         }
     }
 
-    public var end: End
-    public var output: String
-    public var lines: [Substring] { output.split(separator: "\n") }
+    package var end: End
+    package var output: String
+    package var lines: [Substring] { output.split(separator: "\n") }
 }
 
-/// Programs that lie beside the one that runs: what must not take the tests with it when it crashes.
-public enum ChildProgram {
-    public static func path(_ name: String) throws -> String {
-        let program = try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
-        let path = URL(fileURLWithPath: program).deletingLastPathComponent().appendingPathComponent(name).path
+/// A program that runs the engine in a process of its own, so that a crash does not end the tests.
+package struct ChildProgram: Sendable {
+    /// Its file lies beside the running program's. It passes the arguments after `engine` to `runCrashChild`.
+    let name: String
+
+    package init(_ name: String) { self.name = name }
+
+    /// The running program.
+    static func current() throws -> ChildProgram { ChildProgram(try executable().lastPathComponent) }
+
+    private static func executable() throws -> URL {
+        URL(fileURLWithPath: try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe"))
+    }
+
+    /// The path of a build product beside the running program.
+    package static func path(_ name: String) throws -> String {
+        let path = try executable().deletingLastPathComponent().appendingPathComponent(name).path
         guard FileManager.default.fileExists(atPath: path) else {
             throw BrokenRule("\(path) is missing; build it first")
         }
         return path
     }
 
-    /// Runs `test-tool engine`; kills it after `seconds`, or once it has said `killAfterLines` lines.
-    public static func run(
+    /// Runs `NAME engine ARGUMENTS`; kills it after `seconds`, or once it has said `killAfterLines` lines.
+    package func run(
         _ arguments: [String], environment: [String: String] = [:], seconds: Double = 60, killAfterLines: Int? = nil
     ) throws -> ChildOutcome {
         let process = Process()
-        process.executableURL = URL(fileURLWithPath: try path("test-tool"))
+        process.executableURL = URL(fileURLWithPath: try Self.path(name))
         process.arguments = ["engine"] + arguments
         // The runtime's own report of a crash takes seconds.
         process.environment = ProcessInfo.processInfo.environment
@@ -84,15 +97,14 @@ public enum ChildProgram {
 }
 
 /// A directory that is gone when `body` returns.
-public func withScratchDirectory<Result>(_ body: (String) throws -> Result) throws -> Result {
-    let path = FileManager.default.temporaryDirectory.appendingPathComponent("flotilla-faults-\(UUID().uuidString)")
-        .path
+package func withScratchDirectory<Result>(_ body: (String) throws -> Result) throws -> Result {
+    let path = FileManager.default.temporaryDirectory.appendingPathComponent("flotilla-test-\(UUID())").path
     try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
-    defer { try? FileManager.default.removeItem(atPath: path) }
+    defer { removeTree(path, itself: true) }
     return try body(path)
 }
 
-func emptyDirectory(_ path: String) throws {
+package func emptyDirectory(_ path: String) throws {
     try? FileManager.default.removeItem(atPath: path)
     try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
 }

@@ -200,6 +200,9 @@ static int opened(int descriptor, int base, const char *path, int flags) {
         if (descriptor >= DESCRIPTORS_MAX) fail("too many descriptors");
         watched[descriptor] = 1;
         record(flotilla_trace_open, descriptor, 0, name, 0, (uint64_t)flags, NULL, 0, 0);
+    } else if (is_watched(descriptor)) {
+        /* fclose has closed its predecessor without calling our close. */
+        watched[descriptor] = 0;
     }
     return descriptor;
 }

@@ -1,4 +1,4 @@
-import Foundation
+internal import Foundation
 
 /// What a disk may hold after a power cut, as far as the file system promises anything (ext4 with its defaults):
 ///
@@ -8,7 +8,7 @@ import Foundation
 /// - Entries change in order: if a rename or unlink happened, so did those before it.
 /// - Of other writes any part may be there, whatever their order. A change of a file's size is there if a later write
 ///   to the same file is.
-public struct DiskModel {
+package struct DiskModel {
     private enum Node: Equatable {
         case directory
         case file(Int)
@@ -48,18 +48,18 @@ public struct DiskModel {
     private var nameChanges: [(change: NameChange, sequence: Int)] = []
     private var descriptors: [Int32: Descriptor] = [:]
     /// Calls that were taken in.
-    public private(set) var position = 0
-    public private(set) var promises: Promises
+    package private(set) var position: Int = 0
+    package private(set) var promises: Promises
     private var line: [UInt8] = []
     /// Files that the program writes through a map, behind the recorder's back.
-    public private(set) var mapped: Set<String> = []
+    package private(set) var mapped: Set<String> = []
 
     private let ignoresSyncs: Bool
 
     /// Begins with the files that lie in `directory`, all of them durable, and what was promised about them.
     ///
     /// - Parameter ignoresSyncs: The disk lies: nothing is ever durable. Every rule must then be seen to break.
-    public init(
+    package init(
         _ trace: RecordedTrace, over directory: String? = nil, promises: Promises = Promises(),
         ignoresSyncs: Bool = false
     ) throws {
@@ -84,7 +84,7 @@ public struct DiskModel {
     // MARK: - Taking in calls
 
     /// Takes in calls until `count` have been.
-    public mutating func advance(to count: Int) throws {
+    package mutating func advance(to count: Int) throws {
         while position < count {
             try take(trace.calls[position])
             position += 1
@@ -208,7 +208,7 @@ public struct DiskModel {
     // MARK: - What a cut leaves
 
     /// Which of the changes that nobody synced are on the disk.
-    public enum Survival: Sendable, CustomStringConvertible {
+    package enum Survival: Sendable, CustomStringConvertible {
         case nothing
         case everything
         /// Those up to a call, in order.
@@ -216,7 +216,7 @@ public struct DiskModel {
         /// Any blocks of this many bytes.
         case blocks(Int)
 
-        public var description: String {
+        package var description: String {
             switch self {
             case .nothing: "nothing unsynced"
             case .everything: "everything"
@@ -227,7 +227,7 @@ public struct DiskModel {
     }
 
     /// Picks a way to survive. A prefix ends among the changes that are still unsynced.
-    public func survival(using random: inout SeededRandom) -> Survival {
+    package func survival(using random: inout SeededRandom) -> Survival {
         switch Int.random(in: 0..<10, using: &random) {
         case 0: return .nothing
         case 1: return .everything
@@ -242,7 +242,7 @@ public struct DiskModel {
     }
 
     /// Writes one state that a cut here may leave into an empty directory.
-    public func write(_ survival: Survival, to directory: String, using random: inout SeededRandom) throws {
+    package func write(_ survival: Survival, to directory: String, using random: inout SeededRandom) throws {
         var left = durableNames
         let kept: Int
         switch survival {

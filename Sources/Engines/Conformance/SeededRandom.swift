@@ -1,15 +1,15 @@
 /// SplitMix64: the same numbers for the same seed, on every machine.
-public struct SeededRandom: RandomNumberGenerator, Sendable {
+package struct SeededRandom: RandomNumberGenerator, Sendable {
     private var state: UInt64
 
-    public init(seed: UInt64) { state = seed }
+    package init(seed: UInt64) { state = seed }
 
-    public mutating func next() -> UInt64 {
+    package mutating func next() -> UInt64 {
         state &+= 0x9e37_79b9_7f4a_7c15
         return Self.mix(state)
     }
 
-    public mutating func bytes(_ count: Int) -> [UInt8] {
+    package mutating func bytes(_ count: Int) -> [UInt8] {
         var result: [UInt8] = []
         result.reserveCapacity(count + 8)
         while result.count < count { withUnsafeBytes(of: next()) { result.append(contentsOf: $0) } }
@@ -17,7 +17,7 @@ public struct SeededRandom: RandomNumberGenerator, Sendable {
         return result
     }
 
-    public mutating func chance(_ percent: Int) -> Bool { Int.random(in: 0..<100, using: &self) < percent }
+    package mutating func chance(_ percent: Int) -> Bool { Int.random(in: 0..<100, using: &self) < percent }
 
     static func mix(_ word: UInt64) -> UInt64 {
         var mixed = word
@@ -27,7 +27,7 @@ public struct SeededRandom: RandomNumberGenerator, Sendable {
     }
 
     /// A number that depends on nothing but its arguments.
-    public static func hash(_ words: UInt64...) -> UInt64 {
+    package static func hash(_ words: UInt64...) -> UInt64 {
         words.reduce(0x5851_f42d_4c95_7f2d) { mix(($0 ^ $1) &+ 0x9e37_79b9_7f4a_7c15) }
     }
 }

@@ -1,9 +1,24 @@
-import Engines
-import FlotillaEngineFaults
-import Foundation
+package import Engines
+internal import Foundation
+
+/// Runs a child process of the kill and power-cut campaigns. Returns false if `command` is not one of theirs.
+///
+/// Writers print what is durable from then on (`Promises`). `check` prints one line.
+package func runCrashChild(
+    _ command: String, _ kind: EngineName, _ directory: String, seed: UInt64, _ argument: String
+) throws -> Bool {
+    switch command {
+    case "write": try writeUntilKilled(kind, directory, seed: seed)
+    case "record": try writeAndEnd(kind, directory, seed: seed, batches: Int(argument) ?? 60)
+    case "reopen": try reopen(kind, directory)
+    case "check": say(check(kind, directory, seed: seed, argument))
+    default: return false
+    }
+    return true
+}
 
 /// Numbered batches without end.
-func writeUntilKilled(_ kind: EngineName, _ directory: String, seed: UInt64) throws {
+private func writeUntilKilled(_ kind: EngineName, _ directory: String, seed: UInt64) throws {
     let batches = NumberedBatches(seed: seed)
     let engine = try kind.open(directory)
     for family in NumberedBatches.lasting { try engine.createFamily(family) }
@@ -15,7 +30,7 @@ func writeUntilKilled(_ kind: EngineName, _ directory: String, seed: UInt64) thr
 }
 
 /// Everything that writers do, so many batches of it, after those that are there already.
-func writeAndEnd(_ kind: EngineName, _ directory: String, seed: UInt64, batches count: Int) throws {
+private func writeAndEnd(_ kind: EngineName, _ directory: String, seed: UInt64, batches count: Int) throws {
     let batches = NumberedBatches(seed: seed, turnover: true)
     var engine = try kind.open("\(directory)/engine")
     for family in NumberedBatches.lasting { try engine.createFamily(family) }
@@ -47,15 +62,14 @@ func writeAndEnd(_ kind: EngineName, _ directory: String, seed: UInt64, batches 
 }
 
 /// Opens what a killed writer left, promises everything that the engine shows, and is killed itself.
-func reopen(_ kind: EngineName, _ directory: String) throws {
+private func reopen(_ kind: EngineName, _ directory: String) throws {
     let engine = try kind.open("\(directory)/engine")
     if Set(try engine.families()).isSuperset(of: NumberedBatches.lasting) {
         say("ready")
         say("logged \(try NumberedBatches.logged(in: engine))")
         say("\(try NumberedBatches.head(of: engine))")
     }
-    fflush(nil)
-    _exit(0)
+    withExtendedLifetime(engine) { _ = kill(getpid(), SIGKILL) }
 }
 
 /// Creates the family that batch `number` is the first to write to, loads a copy of the first family, and drops the
@@ -89,7 +103,7 @@ private func turnOver(
 }
 
 /// "right N", "refused ERROR" if the engine would not open or read it, or "broken SENTENCE".
-func check(_ kind: EngineName, _ directory: String, seed: UInt64, _ encoded: String) -> String {
+private func check(_ kind: EngineName, _ directory: String, seed: UInt64, _ encoded: String) -> String {
     guard let promises = try? JSONDecoder().decode(Promises.self, from: Data(encoded.utf8)) else {
         return "broken: the promises can't be read"
     }
@@ -101,4 +115,7 @@ func check(_ kind: EngineName, _ directory: String, seed: UInt64, _ encoded: Str
     } catch { return "refused \(oneLine(error))" }
 }
 
-func oneLine(_ error: any Error) -> String { "\(error)".replacingOccurrences(of: "\n", with: " ") }
+/// Prints a line unbuffered, because the process may be killed next.
+package func say(_ line: String) { FileHandle.standardOutput.write(Data("\(line)\n".utf8)) }
+
+package func oneLine(_ error: any Error) -> String { "\(error)".replacingOccurrences(of: "\n", with: " ") }

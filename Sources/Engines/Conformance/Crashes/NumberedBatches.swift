@@ -1,5 +1,5 @@
-public import Engines
-import Foundation
+package import Engines
+internal import Foundation
 
 /// What the writers write: batch N puts row N into both families and sets "head" to N in both; every tenth first
 /// deletes the row of ten batches before, by a range. So what lies in a directory says which batch was the last one,
@@ -12,25 +12,25 @@ import Foundation
 ///
 /// With `turnover` families of their own come and go: each lives for a few batches, which set "head" in it too. And
 /// copies of the first family are exported and loaded into families of their own, which also go again.
-public struct NumberedBatches: Sendable {
-    public let seed: UInt64
-    public let turnover: Bool
+package struct NumberedBatches: Sendable {
+    package let seed: UInt64
+    package let turnover: Bool
     /// RocksDB compresses the default values about a hundredfold.
     private let hasRandomValues: Bool
 
-    public static let families = [FamilyID(2), FamilyID(3)]
-    public static let log = FamilyID(4)
-    public static let wide = FamilyID(9)
+    package static let families: [FamilyID] = [FamilyID(2), FamilyID(3)]
+    package static let log: FamilyID = FamilyID(4)
+    package static let wide: FamilyID = FamilyID(9)
     /// All that a writer makes first.
-    public static let lasting = families + [log, wide]
-    static let headKey = Array("head".utf8)
-    private static let passingKey = Array("passing".utf8)
+    package static let lasting: [FamilyID] = families + [log, wide]
+    static let headKey: [UInt8] = Array("head".utf8)
+    private static let passingKey: [UInt8] = Array("passing".utf8)
     /// Batches in the life of a family that comes and goes.
-    static let lifeBatches = 12
+    static let lifeBatches: Int = 12
     private static let firstPassing: UInt64 = 100
     private static let firstLoaded: UInt64 = 1000
 
-    public init(seed: UInt64, turnover: Bool = false, hasRandomValues: Bool = false) {
+    package init(seed: UInt64, turnover: Bool = false, hasRandomValues: Bool = false) {
         self.seed = seed
         self.turnover = turnover
         self.hasRandomValues = hasRandomValues
@@ -40,7 +40,7 @@ public struct NumberedBatches: Sendable {
         SeededRandom.hash(seed, UInt64(number), purpose) % bound
     }
 
-    public func row(_ number: Int) -> [UInt8] { Array(String(format: "%08d", number).utf8) }
+    package func row(_ number: Int) -> [UInt8] { Array(String(format: "%08d", number).utf8) }
 
     func value(_ number: Int) -> [UInt8] {
         let size =
@@ -52,7 +52,7 @@ public struct NumberedBatches: Sendable {
         return row(number) + [UInt8](repeating: UInt8(number & 0xff), count: Int(size))
     }
 
-    public func durability(_ number: Int) -> Durability {
+    package func durability(_ number: Int) -> Durability {
         switch random(number, 3, below: 4) {
         case 0: .synced
         case 1, 2: .logged
@@ -61,7 +61,7 @@ public struct NumberedBatches: Sendable {
     }
 
     /// What a writer says when the batch has been written.
-    public func promise(_ number: Int) -> String? {
+    package func promise(_ number: Int) -> String? {
         switch durability(number) {
         case .synced: "\(number)"
         case .logged: "logged \(number)"
@@ -70,12 +70,12 @@ public struct NumberedBatches: Sendable {
     }
 
     /// The family that comes and goes in which batch `number` writes.
-    public func passingFamily(_ number: Int) -> FamilyID {
+    package func passingFamily(_ number: Int) -> FamilyID {
         FamilyID(Self.firstPassing + UInt64((number - 1) / Self.lifeBatches))
     }
 
     /// The family into which a copy is loaded while `passing` lives.
-    public func loadedFamily(beside passing: FamilyID) -> FamilyID {
+    package func loadedFamily(beside passing: FamilyID) -> FamilyID {
         FamilyID(passing.rawValue - Self.firstPassing + Self.firstLoaded)
     }
 
@@ -86,7 +86,7 @@ public struct NumberedBatches: Sendable {
         return (first..<first + 600).map { ([UInt8($0 >> 8), UInt8($0 & 0xff)], ($0 + number) % 5 == 0 ? nil : value) }
     }
 
-    public func batch(_ number: Int) -> WriteBatch {
+    package func batch(_ number: Int) -> WriteBatch {
         var batch = WriteBatch()
         if durability(number) != .buffered { batch.put(Self.log, key: row(number), value: value(number)) }
         // Comes and goes within the batch: LMDB's file then ends before the last page that it counts.
@@ -112,7 +112,7 @@ public struct NumberedBatches: Sendable {
     }
 
     /// The number of the last batch of which the log is there; 0 in an empty directory.
-    public static func logged(in engine: any StorageEngine) throws -> Int {
+    package static func logged(in engine: any StorageEngine) throws -> Int {
         guard try engine.families().contains(log) else { return 0 }
         let snapshot = try engine.snapshot()
         defer { snapshot.close() }
@@ -125,7 +125,7 @@ public struct NumberedBatches: Sendable {
     }
 
     /// The number of the last batch that is there; 0 in an empty directory.
-    public static func head(of engine: any StorageEngine) throws -> Int {
+    package static func head(of engine: any StorageEngine) throws -> Int {
         guard try engine.families().contains(families[0]) else { return 0 }
         let snapshot = try engine.snapshot()
         defer { snapshot.close() }
@@ -134,27 +134,27 @@ public struct NumberedBatches: Sendable {
 }
 
 /// What a writer has said, and must therefore be found after any crash.
-public struct Promises: Sendable, Equatable, Codable {
+package struct Promises: Sendable, Equatable, Codable {
     /// The last batch that was said to be durable.
-    public var head = 0
+    package var head: Int = 0
     /// The last one that was said to be logged, or more.
-    public var logged = 0
+    package var logged: Int = 0
     /// Both families exist.
-    public var isReady = false
+    package var isReady: Bool = false
     /// Families that come and go, whose creation has returned.
-    public var created: Set<UInt64> = []
+    package var created: Set<UInt64> = []
     /// Those whose removal has begun.
-    public var dropping: Set<UInt64> = []
+    package var dropping: Set<UInt64> = []
     /// Those whose removal has returned.
-    public var dropped: Set<UInt64> = []
+    package var dropped: Set<UInt64> = []
     /// Families that were loaded, with the last batch in them.
-    public var loaded: [UInt64: Int] = [:]
+    package var loaded: [UInt64: Int] = [:]
 
-    public init() {}
+    package init() {}
 
     /// Takes in one line of what a writer says: "ready", "created F", "dropping F", "dropped F", "loaded N F",
     /// "logged N", or the number of a durable batch.
-    public mutating func hear(_ line: Substring) {
+    package mutating func hear(_ line: Substring) {
         let words = line.split(separator: " ")
         switch (words.first, words.last.flatMap { UInt64($0) }) {
         case ("ready", _): isReady = true
@@ -172,14 +172,14 @@ public struct Promises: Sendable, Equatable, Codable {
 }
 
 /// A rule of `Durability` that a directory breaks.
-public struct BrokenRule: Error, CustomStringConvertible, Sendable {
-    public let description: String
-    public init(_ description: String) { self.description = description }
+package struct BrokenRule: Error, CustomStringConvertible, Sendable {
+    package let description: String
+    package init(_ description: String) { self.description = description }
 }
 
 extension NumberedBatches {
     /// Checks that a prefix of the batches is there, whole, with everything that was promised. Returns its last number.
-    public func check(_ engine: any StorageEngine, _ promises: Promises) throws -> Int {
+    package func check(_ engine: any StorageEngine, _ promises: Promises) throws -> Int {
         let existing = Set(try engine.families())
         for family in Self.lasting where !existing.contains(family) {
             // Creating them is the first thing that a writer does.
@@ -295,7 +295,7 @@ extension NumberedBatches {
     }
 
     /// Checks, writes one more batch, and checks again after reopening: the directory must work on.
-    public func checkAndGoOn(_ kind: EngineName, _ directory: String, _ promises: Promises) throws -> Int {
+    package func checkAndGoOn(_ kind: EngineName, _ directory: String, _ promises: Promises) throws -> Int {
         var engine = try promises.isReady ? kind.openVerified(directory) : kind.open(directory)
         let head = try check(engine, promises)
         for family in Self.lasting { try engine.createFamily(family) }

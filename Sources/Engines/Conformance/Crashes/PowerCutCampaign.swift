@@ -1,44 +1,48 @@
-public import Engines
-import Foundation
+package import Engines
+internal import Foundation
 
 /// Records a writer's calls, cuts the power at many places, and looks at what each cut may leave.
-public struct PowerCutCampaign: Sendable {
-    public let kind: EngineName
+package struct PowerCutCampaign: Sendable {
+    static let recorder: String = "libWriteRecorder.so"
+
+    package let kind: EngineName
     /// Batches in each recorded life.
-    public let batches: Int
+    package let batches: Int
 
     /// The disk drops syncs, so that the campaign must find failures: it proves itself by that.
-    public let isDiskLying: Bool
+    package let isDiskLying: Bool
+    private let child: ChildProgram
 
-    public init(_ kind: EngineName, batches: Int = 60, isDiskLying: Bool = false) {
+    package init(_ kind: EngineName, in child: ChildProgram, batches: Int = 60, isDiskLying: Bool = false) {
         self.kind = kind
+        self.child = child
         self.batches = batches
         self.isDiskLying = isDiskLying
     }
 
     /// One state that broke a rule: everything that makes it again.
-    public struct Failure: Sendable, CustomStringConvertible {
-        public var description: String
+    package struct Failure: Sendable, CustomStringConvertible {
+        package var description: String
         /// The engine would not open it, though there were promises to keep.
-        public var isRefusal: Bool
+        package var isRefusal: Bool
     }
 
-    public struct Report: Sendable, CustomStringConvertible {
-        public var states = 0
+    package struct Report: Sendable, CustomStringConvertible {
+        package var states: Int = 0
         /// Refused before anything had been promised: nothing is lost, and the directory may be made anew.
-        public var refusedEmpty = 0
+        package var refusedEmpty: Int = 0
         /// RocksDB writes a record of its MANIFEST and then syncs it. If a cut tears that record in the middle, it
         /// looks like damage to one that had been synced, and refusing is the safe answer.
-        public var refusedTornManifest: [String] = []
+        package var refusedTornManifest: [String] = []
         /// States that held more than was promised.
-        public var beyondPromise = 0
-        public var failures: [Failure] = []
+        package var beyondPromise: Int = 0
+        package var failures: [Failure] = []
         /// Files that came out otherwise than the trace says: written through a map, or through stdio.
-        public var unrecorded: Set<String> = []
+        package var unrecorded: Set<String> = []
 
-        public var right: Int { states - failures.count - refusedEmpty - refusedTornManifest.count }
-        public var refusals: Int { failures.count { $0.isRefusal } }
-        public var description: String {
+        package var right: Int { states - failures.count - refusedEmpty - refusedTornManifest.count }
+        package var refusals: Int { failures.count { $0.isRefusal } }
+        package var description: String {
             "\(states) states, \(right) right (\(beyondPromise) with unsynced batches), "
                 + "\(refusedEmpty) refused before the first promise, "
                 + (refusedTornManifest.isEmpty ? "" : "\(refusedTornManifest.count) refused for a torn MANIFEST, ")
@@ -47,9 +51,26 @@ public struct PowerCutCampaign: Sendable {
         }
     }
 
+    /// Examines about 4 states per round, and half as many after kills. Prints summaries, and passes each failure to
+    /// `onFailure`.
+    package func summarize(rounds: Int, seed: UInt64, onFailure: (String) -> Void) throws {
+        let seeds = seed..<seed + UInt64(max(1, rounds / 25))
+        func print(_ title: String, _ report: Report) {
+            for failure in report.failures { onFailure(failure.description) }
+            for line in report.refusedTornManifest { say(line) }
+            say("\(kind) \(title): \(report)")
+        }
+        let report = try run(seeds: seeds, statesPerLife: min(50, 2 * rounds))
+        print("power", report)
+        print("power after a kill", try runReopened(seeds: seeds, killsPerLife: min(20, rounds)))
+        if !report.unrecorded.isEmpty {
+            say("\(kind) power: writes not recorded in \(report.unrecorded.sorted().joined(separator: ", "))")
+        }
+    }
+
     /// Two lives for each seed: the second one begins with a state that a cut in the first one left, so that recovery
     /// is cut too.
-    public func run(seeds: Range<UInt64>, statesPerLife: Int) throws -> Report {
+    package func run(seeds: Range<UInt64>, statesPerLife: Int) throws -> Report {
         var report = Report()
         for seed in seeds {
             try withScratchDirectory { place in
@@ -72,7 +93,7 @@ public struct PowerCutCampaign: Sendable {
 
     /// The process is killed, another one opens what is in the system's cache, and the power fails: what the second one
     /// has seen must be there.
-    public func runReopened(seeds: Range<UInt64>, killsPerLife: Int) throws -> Report {
+    package func runReopened(seeds: Range<UInt64>, killsPerLife: Int) throws -> Report {
         var report = Report()
         for seed in seeds {
             try withScratchDirectory { place in
@@ -108,15 +129,15 @@ public struct PowerCutCampaign: Sendable {
     }
 
     /// Runs a writer in `place`/lived and returns its file operations.
-    public func record(in place: String, seed: UInt64, verb: String = "record") throws -> RecordedTrace {
-        let outcome = try ChildProgram.run(
+    package func record(in place: String, seed: UInt64, verb: String = "record") throws -> RecordedTrace {
+        let outcome = try child.run(
             [verb, kind.rawValue, "\(place)/lived", "\(seed)", "\(batches)"],
             environment: [
-                "LD_PRELOAD": try ChildProgram.path("libWriteRecorder.so"),
+                "LD_PRELOAD": try ChildProgram.path(Self.recorder),
                 "FLOTILLA_RECORD_DIRECTORY": "\(place)/lived", "FLOTILLA_RECORD_TRACE": "\(place)/trace",
             ])
-        guard outcome.end == .exited(0) else {
-            throw BrokenRule("\(kind), seed \(seed): the writer failed: \(outcome)")
+        guard outcome.end == (verb == "reopen" ? .signalled(SIGKILL) : .exited(0)) else {
+            throw BrokenRule("\(kind), seed \(seed): the writer failed: \(outcome.end) \(outcome.lines.last ?? "")")
         }
         return try RecordedTrace(contentsOf: "\(place)/trace")
     }
@@ -223,7 +244,7 @@ public struct PowerCutCampaign: Sendable {
         _ name: () -> String
     ) throws {
         let promised = String(decoding: try JSONEncoder().encode(promises), as: UTF8.self)
-        let outcome = try ChildProgram.run(["check", kind.rawValue, state, "\(seed)", promised], seconds: 60)
+        let outcome = try child.run(["check", kind.rawValue, state, "\(seed)", promised], seconds: 60)
         let answer = outcome.lines.last ?? ""
         let words = answer.split(separator: " ", maxSplits: 1)
         switch (outcome.end, words.first) {

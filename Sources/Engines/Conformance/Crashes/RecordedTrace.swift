@@ -1,7 +1,7 @@
-import Foundation
+internal import Foundation
 
 /// One call that `WriteRecorder` wrote down. The layout is that of write_recorder.h.
-public enum RecordedCall: Sendable {
+package enum RecordedCall: Sendable {
     case open(descriptor: Int32, name: String, flags: Int32)
     case close(descriptor: Int32)
     case write(descriptor: Int32, offset: Int, bytes: Range<Int>)
@@ -18,19 +18,19 @@ public enum RecordedCall: Sendable {
 }
 
 /// The calls of one life of a program, in the order in which they returned.
-public struct RecordedTrace: Sendable {
+package struct RecordedTrace: Sendable {
     /// The whole file; the calls point into it.
-    public let bytes: [UInt8]
-    public let calls: [RecordedCall]
+    package let bytes: [UInt8]
+    package let calls: [RecordedCall]
 
-    private static let headBytes = 40
+    private static let headBytes: Int = 40
 
-    public init(bytes: [UInt8], calls: [RecordedCall]) {
+    package init(bytes: [UInt8], calls: [RecordedCall]) {
         self.bytes = bytes
         self.calls = calls
     }
 
-    public init(contentsOf path: String) throws {
+    package init(contentsOf path: String) throws {
         bytes = [UInt8](try Data(contentsOf: URL(fileURLWithPath: path)))
         var calls: [RecordedCall] = []
         var at = 0
@@ -74,7 +74,7 @@ public struct RecordedTrace: Sendable {
     }
 
     /// For each call, the file that it opens, writes or syncs. Other calls have an empty name.
-    public var fileNames: [String] {
+    package var fileNames: [String] {
         var names: [Int32: String] = [:]
         return calls.map { call in
             switch call {
@@ -89,7 +89,7 @@ public struct RecordedTrace: Sendable {
 
     /// The calls before `count`, after which the process was killed, and those of the life after it: one story of one
     /// disk, on which nothing was synced by the end of the first.
-    public func killed(after count: Int, then next: RecordedTrace) -> RecordedTrace {
+    package func killed(after count: Int, then next: RecordedTrace) -> RecordedTrace {
         var calls = Array(calls.prefix(count))
         var open: Set<Int32> = []
         for call in calls {

@@ -1,0 +1,5 @@
+package import EngineConformance
+
+extension ChildProgram {
+    package static let testTool: ChildProgram = ChildProgram("test-tool")
+}
