@@ -91,8 +91,9 @@ import Testing
     }
 
     @Test func aReplyBehindUnreadOutputIsRequeued() throws {
+        client.send("LPOP a")
         client.isWritable = false
-        #expect(try client.run("LPOP a") == [] && other.run("LLEN a") == ["2"])
+        #expect(try client.run() == [] && other.run("LLEN a") == ["2"])
         client.isFull = true
         client.close(discardingInput: true)
         try node.settle()
@@ -121,8 +122,9 @@ import Testing
     }
 
     @Test func aRequeueOverwritesNothing() throws {
+        client.send("LPOP a|ZPOPMIN c")
         client.isWritable = false
-        try client.run("LPOP a|ZPOPMIN c")
+        try client.run()
         try other.run("SET a text|ZADD c 7 m")
         client.close()
         try node.settle()

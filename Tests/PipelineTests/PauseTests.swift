@@ -126,6 +126,17 @@ import Testing
         #expect(try codes(client.run()) == ["jobs", "TRYAGAIN", "OK"])
     }
 
+    @Test func writesThatArriveWhileRepliesAreUnreadAreOverdueToo() throws {
+        node.advance(milliseconds: 11_000)
+        client.send("SET a late")
+        client.isWritable = false
+        client.send("SET b late|SET c late")
+        try tick()
+        client.isWritable = true
+        #expect(try codes(client.run()) == ["TRYAGAIN", "TRYAGAIN", "TRYAGAIN"] && node.logged.isEmpty)
+        #expect(try client.run("INCR fresh") == ["1"])
+    }
+
     @Test func aFreshWriteHasItsWholeTimeout() throws {
         try pauseBehindARunningCommand("GET a", then: "SET z early", milliseconds: 11_000)
         node.isLeader = false

@@ -65,7 +65,7 @@ final class TestConnection: ConnectionDelegate, ReplyBudget, @unchecked Sendable
         guard isOpen else { return scheduler.drain(mustFreeMemory: isFull) }
         _ = scheduler.receive()
         scheduler.input.beginTurn()
-        scheduler.startCommands()
+        if isWritable { scheduler.startCommands() }
         while let pending = scheduler.nextReply(isWritable: isWritable), let reply = pending.reply {
             remove(pending.bytes)
             if pending.isMuted { continue }
@@ -83,7 +83,7 @@ final class TestConnection: ConnectionDelegate, ReplyBudget, @unchecked Sendable
             }
         }
         scheduler.noteReading(isReading)
-        scheduler.startRound()
+        if isWritable { scheduler.startRound() }
     }
 
     func perform(_ task: NodeTask, number: Int, _ mailbox: Mailbox) -> RESPValue? {

@@ -38,8 +38,9 @@ extension CommandScheduler {
     /// Returns true if no command may start yet.
     func holdsCommands(now: UInt64) -> Bool {
         let pauses = pipeline.pauses
-        if let left = pause.left.take(), pause.held == nil, pauses.mayPrecedePause(left.time, now: now) {
-            pause.held = left
+        if let left = pause.left.take(), pauses.mayPrecedePause(left.time, now: now) {
+            let held = pause.held ?? left
+            pause.held = PauseState.Backlog(time: held.time, inputEnd: max(held.inputEnd, left.inputEnd))
         }
         guard presence == .open else {
             if pause.held.take() != nil || pauses.mayPrecedePause(pause.closedAt, now: now) {
@@ -52,14 +53,15 @@ extension CommandScheduler {
             if replies.firstNumber < pause.overdueEnd { refuseOverdueWrites() }
             return false
         }
-        // The rest of a large pipeline may still be in the socket when the settling ends.
-        pause.held = PauseState.Backlog(
-            time: pause.held?.time ?? now, inputEnd: input.backlogBytes > 0 ? .max : input.receivedBytes)
+        pause.held = PauseState.Backlog(time: pause.held?.time ?? now, inputEnd: settlingInputEnd)
         if let mailbox, !exchange(&pause.hasTimer, with: true) {
             pipeline.host.after(milliseconds: Self.pollMilliseconds) { mailbox.add(.pauseTimer) }
         }
         return true
     }
+
+    /// The rest of a large pipeline may still be in the socket when the settling ends.
+    private var settlingInputEnd: Int { input.backlogBytes > 0 ? .max : input.receivedBytes }
 
     private func release(_ held: PauseState.Backlog) {
         guard caller.isKnownToWait else { return refuseUnstarted(with: Self.pausedReply) }
@@ -89,8 +91,10 @@ extension CommandScheduler {
     /// While its client reads no replies, a connection has turns without `holdsCommands`.
     private func noteBacklog(now: UInt64) {
         let pauses = pipeline.pauses
-        if let left = pause.left, pauses.mayPrecedePause(left.time, now: now), !pauses.isSettling(now: now) { return }
-        pause.left = PauseState.Backlog(time: pause.left?.time ?? now, inputEnd: input.receivedBytes)
+        let isSettling = pauses.isSettling(now: now)
+        if let left = pause.left, pauses.mayPrecedePause(left.time, now: now), !isSettling { return }
+        pause.left = PauseState.Backlog(
+            time: pause.left?.time ?? now, inputEnd: isSettling ? settlingInputEnd : input.receivedBytes)
     }
 
     /// Refuses the commands behind a slow one, which could undo what their client has written since it gave up.
