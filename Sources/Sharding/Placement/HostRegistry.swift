@@ -23,7 +23,7 @@ package struct HostRegistry: Sendable, Equatable, Codable {
         package init() {}
 
         /// While every host stores every key, more groups would only split the caches and the write batches.
-        func automaticGroups(forHosts count: Int) -> Int { count <= replicas ? 1 : min(count, shards) }
+        package func automaticGroups(forHosts count: Int) -> Int { count <= replicas ? 1 : min(count, shards) }
     }
 
     /// Drawn by `init`. It identifies the cluster before the controller has a cluster ID.
@@ -55,7 +55,7 @@ package struct HostRegistry: Sendable, Equatable, Codable {
     }
 
     /// Dead hosts count, because only the operator makes the cluster smaller. A wiped host counts once.
-    var activeHostCount: Int { Set(hosts.filter { $0.state == .active }.map(\.address)).count }
+    package var activeHostCount: Int { Set(hosts.filter { $0.state == .active }.map(\.address)).count }
 
     package var controllers: [String] { self[group: .controller]?.addresses ?? [] }
 

@@ -132,7 +132,9 @@ struct MoveCommand: AsyncParsableCommand, ControllerChange {
         // Its source had been given up.
         for case .shards(let shards, .begins) in changes where shards.contains(shard) { return "lost" }
         let row = config.map[shard]
-        if shards.count > 1 { return row.move?.phase == .aborting ? "aborting" : "in group \(row.gid)" }
+        if shards.count > 1, row.move?.phase != .rejected {
+            return row.move?.phase == .aborting ? "aborting" : "in group \(row.gid)"
+        }
         guard let move = row.move else { return "it stays where it is" }
         return switch move.phase {
         case .aborting: "the move to group \(move.to) is being aborted"

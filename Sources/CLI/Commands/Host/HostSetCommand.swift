@@ -74,7 +74,8 @@ struct HostSetCommand: AsyncParsableCommand {
             )
         }
         let kept = map.groups.filter { $0.value.weight != .one || map.pinned.map(map.destination).contains($0.key) }
-        for gid in kept.keys.sorted() where map.groups.count > groupMinimum ?? 1 {
+        let wanted = max(groupMinimum ?? 1, registry.settings.automaticGroups(forHosts: registry.activeHostCount))
+        for gid in kept.keys.sorted() where map.groups.count > wanted {
             note("group \(gid) is not dissolved while it has a pinned shard, or a weight other than 1")
         }
         if groupMinimum ?? 1 > 1 { await warnIfGroupsCannotHelp(registry, map) }
