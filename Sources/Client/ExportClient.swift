@@ -169,18 +169,16 @@ public final class ExportClient: Sendable {
         request.length = length
         let came = Mutex<[UInt8]>([])
         do {
-            let peer = try peer(copy.address)
-            try await withIdleDeadline(idleMax) { [request] pulse in
-                try await peer.readExport(request, options: .flotilla()) { response in
-                    for try await piece in response.messages {
-                        pulse.beat()
-                        let count = came.withLock { came in
-                            came.append(contentsOf: piece.data)
-                            return came.count
-                        }
-                        // Whoever goes on beyond what was asked for might never end.
-                        if length > 0, count > length { return }
+            guard let endpoint = Address(toCall: copy.address) else { throw Self.noAddress(copy.address) }
+            try await withIdleDeadline(idleMax) { [request, connections] pulse in
+                try await connections.connection(to: endpoint).readExport(request) { piece in
+                    pulse.beat()
+                    let count = came.withLock { came in
+                        came += piece
+                        return came.count
                     }
+                    // A sender that ignores the length might never end.
+                    if length > 0, count > length { throw CancellationError() }
                 }
             }
         } catch {

@@ -21,11 +21,4 @@ public enum SliceRest: Sendable {
     public func take(after slice: Duration, isCrowded: Bool = false) {
         if self != .none { usleep(UInt32(duration(after: slice, isCrowded: isCrowded) / .microseconds(1))) }
     }
-
-    /// This thread's CPU time. It measures slices that hold no lock: while they wait for the processor, others have it.
-    package static var threadTime: Duration {
-        var time = timespec()
-        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
-        return .seconds(time.tv_sec) + .nanoseconds(time.tv_nsec)
-    }
 }

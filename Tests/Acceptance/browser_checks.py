@@ -153,8 +153,8 @@ def a_browser_is_told_when_nothing_can_be_reached(engine):
 
 @check(["mixed"], slow="it runs in a browser")
 def every_page_has_its_pictures_of_a_real_cluster(engine):
-    # A copy is held up at each piece: there is something on the move in the pictures.
-    with Cluster(engine, shards=64).up({"FLOTILLA_FAILPOINTS": "piece-fetched=500"}) as cluster:
+    # A copy is held up at each batch: there is something on the move in the pictures.
+    with Cluster(engine, shards=64).up({"FLOTILLA_FAILPOINTS": "batch-fetched=4000"}) as cluster:
         with Dashboard(cluster.endpoints, "--allow-actions") as dashboard:
             dashboard.wait("every node to be well", lambda state: state["metrics"]["healthyNodes"] == 9)
             cluster.put_many([(f"user:{number:04}", "{" + f'"id": {number}, "visits": {number * 7 % 90}' + "}") for number in range(3000)])

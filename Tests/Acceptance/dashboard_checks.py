@@ -419,7 +419,7 @@ def a_dashboard_moves_shards_only_when_told_so_by_its_own_page(engine):
 
 @check(["rocksdb", "lmdb", "sqlite"])
 def a_dashboard_shows_how_far_a_move_has_come(engine):
-    with two_groups(engine, shards=4).up({"FLOTILLA_FAILPOINTS": "piece-fetched=60"}) as cluster:
+    with two_groups(engine, shards=4).up({"FLOTILLA_FAILPOINTS": "batch-fetched=500"}) as cluster:
         for number in range(16):
             cluster.run("kv", "put", f"{{a}}{number}", "-", stdin=os.urandom(1 << 20))
         rows = [shard for node in cluster.status() for shard in node["shards"] or []]

@@ -141,7 +141,7 @@ def growth_to_three_hosts_survives_the_death_of_the_first_new_one(engine):
         cluster.put_many(PAIRS)
         first, second = cluster.add_host(), cluster.add_host()
         first.start()
-        second.start({"FLOTILLA_FAILPOINTS": "piece-fetched=600000"})
+        second.start({"FLOTILLA_FAILPOINTS": "batch-fetched=600000"})
         wait_for("three hosts", lambda: len(cluster.overview()["hosts"]) == 3)
         cluster.run("host", "set", "--replicas", "3")
         wait_for("the first copy", lambda: first.replica(100) and has_copied(first))

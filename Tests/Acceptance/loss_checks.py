@@ -9,7 +9,7 @@ from checks import check
 from harness import Cluster, Writers, require, wait_for
 
 # Each is long enough to be found in it.
-HOLDS = {"piece-fetched": 600, "changes-fetched": 600, "before-freeze": 900, "before-activate": 900, "before-collect": 900}
+HOLDS = {"batch-fetched": 600, "changes-fetched": 600, "before-freeze": 900, "before-activate": 900, "before-collect": 900}
 STEPS = ("Copying", "Following", "Deciding", "Collecting")
 ENVIRONMENT = {"FLOTILLA_FAILPOINTS": ",".join(f"{name}={hold}" for name, hold in HOLDS.items())}
 

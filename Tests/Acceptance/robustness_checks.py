@@ -347,13 +347,13 @@ def a_leader_that_hangs_while_it_sends_a_snapshot_is_replaced(engine):
         leader = cluster.leader(100)
         follower = next(node for node in cluster.group(100) if node is not leader)
         follower.kill()
-        # Nothing that an engine could make shorter: it comes in pieces of 256 KiB, sixteen or so. Their pauses last long
+        # Nothing that an engine could make shorter: it comes in two or three batches. Their pauses last long
         # enough to stop the leader in between; the new leader's snapshot takes as long, and is a part of what is printed.
         cluster.put_many([(f"key{number}", os.urandom(2000).hex()) for number in range(1000)])
         leader = cluster.leader(100)
         other = next(node for node in cluster.group(100) if node not in (leader, follower))
-        follower.start({"FLOTILLA_FAILPOINTS": "piece-fetched=160"})
-        follower.wait_for_log("held at piece-fetched")
+        follower.start({"FLOTILLA_FAILPOINTS": "batch-fetched=1200"})
+        follower.wait_for_log("held at batch-fetched")
         leader.signal(signal.SIGSTOP)
         began = time.monotonic()
         try:

@@ -42,35 +42,35 @@ import Testing
         #expect(try copy.hashes == source.reader.hashes(0))
     }
 
-    private func admitted(_ brake: inout WriteBrake, now: Milliseconds) -> Int {
-        (0..<100).count { _ in brake.admits(30, to: 0, now: now) }
+    private func admitted(_ throttle: inout WriteThrottle, now: Milliseconds) -> Int {
+        (0..<100).count { _ in throttle.admits(30, to: 0, now: now) }
     }
 
     @Test func writtenBytesUseUpARoundsAllowance() {
-        var brake = WriteBrake()
-        brake.allow(1 << 20, to: 0, now: 0)
-        brake.weigh(0, changed: 5 << 20)
-        brake.charge(0, changed: 5 << 20 + 100, now: 10)
-        #expect(admitted(&brake, now: 10) == 100)
-        brake.charge(0, changed: 7 << 20, now: 10)
-        #expect(admitted(&brake, now: 10) == 0)
+        var throttle = WriteThrottle()
+        throttle.allow(1 << 20, to: 0, now: 0)
+        throttle.measure(0, changed: 5 << 20)
+        throttle.charge(0, changed: 5 << 20 + 100, now: 10)
+        #expect(admitted(&throttle, now: 10) == 100)
+        throttle.charge(0, changed: 7 << 20, now: 10)
+        #expect(admitted(&throttle, now: 10) == 0)
     }
 
     @Test func writtenBytesCountDuringTheFirstCopy() {
-        var brake = WriteBrake()
-        brake.leaving = [0]
-        brake.curb(0, of: 16 << 20, exportedSince: 0, now: 0)
-        for mebibytes: UInt64 in [0, 42, 84] { brake.charge(0, changed: mebibytes << 20, now: 500) }
-        #expect(admitted(&brake, now: 1_499) == 0)
-        #expect(admitted(&brake, now: 1_505) > 0)
+        var throttle = WriteThrottle()
+        throttle.leaving = [0]
+        throttle.limit(0, of: 16 << 20, exportedSince: 0, now: 0)
+        for mebibytes: UInt64 in [0, 42, 84] { throttle.charge(0, changed: mebibytes << 20, now: 500) }
+        #expect(admitted(&throttle, now: 1_499) == 0)
+        #expect(admitted(&throttle, now: 1_505) > 0)
     }
 
     @Test func repeatedHugeWritesPauseUntilTheShardCanFreeze() {
-        var (brake, changed) = (WriteBrake(), UInt64(0))
+        var (throttle, changed) = (WriteThrottle(), UInt64(0))
         let hasWrite = (0..<5).map { (round: Milliseconds) in
-            brake.allow(128 << 10, to: 0, now: round * 100)
-            brake.weigh(0, changed: changed)
-            guard brake.admits(30, to: 0, now: round * 100 + 50) else { return false }
+            throttle.allow(128 << 10, to: 0, now: round * 100)
+            throttle.measure(0, changed: changed)
+            guard throttle.admits(30, to: 0, now: round * 100 + 50) else { return false }
             changed += 42 << 20
             return true
         }

@@ -64,7 +64,8 @@ import Testing
         var counts: [Int] {
             [
                 total.forced, total.fromFellows, total.groupsLost, total.writesLost, total.curbed, total.spilledExports,
-                total.snapshotRepairs, total.splitEntries, total.copyPauses, total.clockRestarts,
+                total.snapshotRepairs, total.splitEntries, total.copyPauses, total.clockRestarts, total.sharedFiles,
+                total.followerSnapshots,
             ]
         }
         for seed in UInt64(47)...200 where seed <= 150 || counts.contains(0) { total.add(Self.checkedRun(seed)) }

@@ -14,19 +14,61 @@ import Testing
         #expect(sender.disk.filesWritten.withLock { $0 } + receiver.disk.filesWritten.withLock { $0 } == 0)
     }
 
+    @Test(arguments: EngineName.durable, EngineName.durable)
+    func receiverOnTheSameHostGetsFiles(source: EngineName, target: EngineName) async throws {
+        let (sender, receiver) = (try TestNode(source, rows: [600, 0, 3], valueBytes: 32 << 10), try TestNode(target))
+        var (sentBytes, copiedBytes) = (0, UInt64(0))
+        sender.isOnSameHost = true
+        sender.intercept = { [unowned receiver] _, _, bytes in
+            sentBytes += bytes.count
+            copiedBytes = receiver.throttle.rebuildProgress?.copiedBytes ?? 0
+            return true
+        }
+        try await receiver.fetch(from: sender)
+        #expect(try receiver.hashes() == sender.hashes() && copiedBytes > 18 << 20)
+        #expect(sentBytes < 4_096)
+        try await eventually { directoryEntries("\(sender.address)/staging") ?? [] == [] }
+    }
+
+    @Test(arguments: [("/staging/", "/engine1/"), ("out-", "kept"), ("transfer", "../../..")], EngineName.durable)
+    func referenceOutsideAnExportIsRefused(change: (old: String, new: String), engine: EngineName) async throws {
+        let (sender, receiver) = (try TestNode(engine, rows: [5]), try TestNode(engine))
+        sender.isOnSameHost = true
+        sender.intercept = { _, _, bytes in
+            guard !bytes.isEmpty else { return true }
+            bytes.replace(change.old.utf8, with: change.new.utf8)
+            let checksum = bytes[16...].withUnsafeBytes { crc32c($0) }
+            withUnsafeBytes(of: checksum.littleEndian) { bytes.replaceSubrange(12..<16, with: $0) }
+            return true
+        }
+        let error = await #expect(throws: EngineError.self) { try await receiver.fetch(from: sender) }
+        #expect(error?.description.contains("the file reference") == true)
+    }
+
+    @Test(arguments: [false, true]) func slowReceiverOnTheSameHostGetsFilesIfTheyFit(fit: Bool) async throws {
+        let (sender, receiver) = (try TestNode(rows: [200]), try TestNode())
+        sender.isOnSameHost = true
+        if !fit { sender.disk.spare.withLock { $0 = 0 } }
+        // This receiver waits for the end of the export before it reads.
+        receiver.disk.spare.withLock { $0 = 1 << 20 }
+        try await receiver.fetch(from: sender)
+        #expect(try receiver.hashes() == sender.hashes())
+        #expect((sender.disk.filesWritten.withLock { $0 } > 5) == fit)
+    }
+
     @Test func rowsAreVerifiedAndReportedBeforeTheExportEnds() async throws {
         let (sender, receiver) = (try TestNode(rows: [400], valueBytes: 32 << 10), try TestNode())
         var progress: NodeStatus.Rebuild?
         sender.intercept = { [unowned receiver] id, _, _ in
             guard id.number == 10 else { return true }
-            progress = receiver.pacer.rebuildProgress
+            progress = receiver.throttle.rebuildProgress
             // The counter adds verified bytes to the received ones.
-            try await eventually { receiver.pacer.transferredBytes.load(ordering: .relaxed) > 11 << 20 }
+            try await eventually { receiver.throttle.transferredBytes.load(ordering: .relaxed) > 11 << 20 }
             return true
         }
         try await receiver.fetch(from: sender)
         #expect(progress.map { ($0.copiedBytes >> 20, $0.totalBytes >> 20) == (6, 12) } == true)
-        #expect(receiver.pacer.rebuildProgress == nil)
+        #expect(receiver.throttle.rebuildProgress == nil)
     }
 
     @Test(arguments: [false, true]) func brokenAndDamagedBatchesAreReadAgain(isOld: Bool) async throws {
@@ -92,7 +134,7 @@ import Testing
         try sender.engine.write(small, durability: .buffered)
         var totals: Set<UInt64?> = []
         sender.intercept = { [unowned receiver] _, _, _ in
-            totals.insert(receiver.pacer.rebuildProgress.map { $0.totalBytes >> 20 })
+            totals.insert(receiver.throttle.rebuildProgress.map { $0.totalBytes >> 20 })
             return true
         }
         try await receiver.fetch(from: sender)

@@ -42,12 +42,13 @@ final class ManualRuntime: Runtime {
 
 final class TestDisk: DiskMeter, TransferFiles {
     let engine: any StorageEngine
-    let directories: any TransferDirectories
+    let staging: StagingArea
     let spare = Mutex<UInt64?>(nil)
     let filesWritten = Mutex(0)
 
-    init(_ engine: any StorageEngine, _ path: String) { (self.engine, directories) = (engine, StagingArea(path)) }
+    init(_ engine: any StorageEngine, _ path: String) { (self.engine, staging) = (engine, StagingArea(path)) }
 
+    var directories: any TransferDirectories { staging }
     var spareBytes: UInt64? { spare.withLock { $0 } }
     var diskFreeBytes: UInt64? { spareBytes }
     var gauge: SpaceGauge { currentGauge() }
@@ -68,6 +69,10 @@ final class TestDisk: DiskMeter, TransferFiles {
     }
 
     func read(_ path: String) throws(EngineError) -> [UInt8] { try readFile(path, limit: ExportBatch.bytesMax) }
+
+    func takeChunk(_ reference: [UInt8]) throws(EngineError) -> [UInt8] {
+        try FileReference.takeChunk(reference, beside: staging.path)
+    }
 }
 
 /// A node with a real engine and without a replica. As an `ExportConnection`, it sends its families.
@@ -76,7 +81,7 @@ final class TestNode: TransferNode, ExportConnection, @unchecked Sendable {
     let disk: TestDisk
     let families: FamilyTable
     let layout: GroupLayout
-    let pacer: TransferPacer
+    let throttle: NodeThrottle
     let exports: ExportStore
     let transferSpace: TransferSpace
     let integrity: ReplicaIntegrity
@@ -88,6 +93,7 @@ final class TestNode: TransferNode, ExportConnection, @unchecked Sendable {
     /// As release 0.3.0, it responds only with the manifests.
     var isOld = false
     var isBackup = false
+    var isOnSameHost = false
     var willFinish: () async throws -> Void = {}
     var estimatedBytes: UInt64?
     /// Replaces the comparison with other replicas.
@@ -102,12 +108,12 @@ final class TestNode: TransferNode, ExportConnection, @unchecked Sendable {
         disk = TestDisk(engine, "\(address)/staging")
         families = try FamilyTable(engine: engine)
         layout = try families.layout(of: 1)
-        pacer = TransferPacer(limit: nil, clock) { [clock] in
+        throttle = NodeThrottle(limit: nil, clock) { [clock] in
             var requests = DurationHistogram()
             if isSaturated { requests.record(1_000, times: Int(clock.now)) }
             return (requests, DurationHistogram(), [], isSaturated)
         }
-        (exports, transferSpace) = (ExportStore(clock, pacer), TransferSpace(disk, clock))
+        (exports, transferSpace) = (ExportStore(clock, throttle), TransferSpace(disk, clock))
         integrity = try ReplicaIntegrity(engine, layout, alarms: NodeAlarms(log: log))
         (settings.batchBytes, settings.windowBytes) = (20 * valueBytes, 60 * valueBytes)
         var random = SplitMix64(seed: UInt64(rows.reduce(0, +)))
@@ -157,6 +163,8 @@ final class TestNode: TransferNode, ExportConnection, @unchecked Sendable {
     }
 
     func open(_ subject: ExportSubject, _ terms: ExportTerms) async throws -> ExportOffer {
+        var terms = terms
+        terms.takesFiles = isOnSameHost
         var offer = try await exports.open(isOld ? ExportTerms(formats: [], receivers: 0) : terms) {
             try await self.confirm(self, $0)
         }
@@ -166,12 +174,12 @@ final class TestNode: TransferNode, ExportConnection, @unchecked Sendable {
 
     func read(
         _ export: UInt64, _ id: BatchID, offset: UInt64,
-        _ receive: @escaping @Sendable (ArraySlice<UInt8>) async throws -> Void
+        _ receive: @escaping @Sendable (UnsafeRawBufferPointer) throws -> Void
     ) async throws {
         var bytes = try await batch(export, id, offset: offset)
         if isOld, bytes.isEmpty { throw KvError(.notFound, "no such file") }
         let isComplete = try await intercept(id, offset, &bytes)
-        try await receive(bytes[...])
+        try bytes.withUnsafeBytes(receive)
         if !isComplete { throw TransferError("the connection broke") }
     }
 
@@ -183,6 +191,7 @@ final class TestNode: TransferNode, ExportConnection, @unchecked Sendable {
     func close(_ export: UInt64) async { exports.close(export) }
 
     var id: ReplicaID { ReplicaID(1) }
+    var locality: Locality { Locality() }
     var incarnation: Incarnation { Incarnation(high: 1, low: 1) }
     var party: Party { Party(clusterID: [1], gid: 1, identity: []) }
     var runtime: any Runtime { clock }

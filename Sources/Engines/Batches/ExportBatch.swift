@@ -14,6 +14,11 @@ package enum ExportBatch {
     /// The batch must be intact.
     package static func rowCount(_ batch: [UInt8]) -> UInt32 { word(1, of: batch) }
 
+    /// The size of the batch, or of the one that it refers to.
+    package static func dataBytes(_ batch: [UInt8]) -> Int {
+        FileReference.isOne(batch) ? Int(word(4, of: batch)) : batch.count
+    }
+
     /// Fills in the header after the magic number.
     static func seal(_ batch: inout [UInt8], rowCount: UInt32) {
         batch.withUnsafeMutableBytes { bytes in

@@ -1,5 +1,5 @@
 #if RocksDB
-    /// Cuts a sequence of tables into batches. The last byte of a batch is 1 if its table ends there.
+    /// Cuts a sequence of tables into batches, which `TableFiles` joins again.
     final class RocksDBBatchEncoder: BatchEncoder {
         private static let header: [UInt8] = "FST1".utf8 + [UInt8](repeating: 0, count: PortableChunk.headerBytes - 4)
         /// The first tables are small, because the receiver can read only whole tables back.
@@ -8,7 +8,8 @@
         private static let batchBytes: Int = 2 << 20
 
         private let writer: RocksDBTableWriter
-        @exclusivity(unchecked) private var pending: [UInt8] = []
+        /// A header, and the bytes that no batch has taken.
+        @exclusivity(unchecked) private var pending: [UInt8] = header
         @exclusivity(unchecked) private var rowCount: UInt32 = 0
         @exclusivity(unchecked) private var isInTable: Bool = false
         @exclusivity(unchecked) private var tableBytesMax: Int = tableBytes.lowerBound
@@ -16,7 +17,7 @@
 
         init(options: OpaquePointer) { writer = RocksDBTableWriter(options) }
 
-        var hasFullBatch: Bool { pending.count >= (isInTable ? Self.batchBytes * 7 / 8 : 1) }
+        var hasFullBatch: Bool { pending.count - Self.header.count >= (isInTable ? Self.batchBytes * 7 / 8 : 1) }
 
         func add(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) throws(EngineError) {
             if !isInTable { try writer.beginTable { [unowned self] in pending += $0 } }
@@ -35,47 +36,39 @@
 
         func takeBatch(isAtEnd: Bool) throws(EngineError) -> [UInt8]? {
             if isAtEnd, isInTable { try finishTable() }
-            guard !pending.isEmpty else { return nil }
-            let count = min(pending.count, Self.batchBytes)
-            var batch = Self.header
-            batch.reserveCapacity(batch.count + count + 1)
-            batch += pending[..<count]
-            pending.removeFirst(count)
-            batch.append(pending.isEmpty && !isInTable ? 1 : 0)
+            guard pending.count > Self.header.count else { return nil }
+            let end = min(pending.count, Self.header.count + Self.batchBytes)
+            var batch = exchange(&pending, with: Self.header)
+            pending.reserveCapacity(Self.header.count + Self.batchBytes + 1)
+            pending += batch[end...]
+            batch.removeSubrange(end...)
+            batch.append(pending.count == Self.header.count && !isInTable ? 1 : 0)
             ExportBatch.seal(&batch, rowCount: exchange(&rowCount, with: 0))
             return batch
         }
     }
 
-    /// Joins batches into table files, and ingests each file once it is complete.
+    /// Ingests each table once it is complete.
     final class RocksDBBatchImporter: BatchImporter {
-        private let directory: String
+        private let (directory, enginePath): (String, String)
+        private let tables: TableFiles
         private let ingest: (_ path: String) throws(EngineError) -> Void
-        private var file: ChecksummedFile?
-        private var tableCount: Int = 0
 
         /// It owns the directory.
-        init(directory: String, ingest: @escaping (_ path: String) throws(EngineError) -> Void) {
-            (self.directory, self.ingest) = (directory, ingest)
+        init(directory: String, of enginePath: String, ingest: @escaping (_ path: String) throws(EngineError) -> Void) {
+            (self.directory, self.enginePath, self.ingest) = (directory, enginePath, ingest)
+            tables = TableFiles(in: directory)
         }
 
         deinit { removeTree(directory, itself: true) }
 
         func add(_ batch: [UInt8]) throws(EngineError) {
-            let table = if let file { file } else { try ChecksummedFile("\(tableCount).sst", in: directory) }
-            file = table
-            // One fsync of the whole table would delay the logs on this disk.
-            try batch.dropFirst(PortableChunk.headerBytes).dropLast().withUnsafeBufferPointer {
-                (bytes) throws(EngineError) in
-                try table.append(UnsafeRawBufferPointer(bytes), sync: true)
-            }
-            guard batch.last == 1 else { return }
-            (file, tableCount) = (nil, tableCount + 1)
-            try ingest("\(directory)/\(table.entry.name)")
+            let table = try FileReference.isOne(batch) ? tables.take(batch, beside: enginePath) : tables.append(batch)
+            if let table { try ingest(table) }
         }
 
         func finish() throws(EngineError) {
-            if file != nil { throw .corruption(place: "\(directory): the last table is incomplete") }
+            if tables.hasPartialTable { throw .corruption(place: "\(directory): the last table is incomplete") }
         }
     }
 

@@ -380,7 +380,8 @@
         }
 
         package func nativeImporter(for family: FamilyID) throws(EngineError) -> any BatchImporter {
-            RocksDBBatchImporter(directory: try makeLoadingDirectory()) { [self] (table) throws(EngineError) in
+            RocksDBBatchImporter(directory: try makeLoadingDirectory(), of: path) {
+                [self] (table) throws(EngineError) in
                 guard let handle = try opened().1[family] else { throw .familyMissing(family) }
                 try take([table], into: handle)
             }

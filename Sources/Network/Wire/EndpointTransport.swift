@@ -77,8 +77,8 @@ public final class EndpointTransport: ClientTransport, @unchecked Sendable {
     }
 
     /// The call starts when its metadata is written.
-    func newCall(_ path: String) -> OutgoingCall {
-        OutgoingCall { [self] call, metadata in
+    func newCall(_ path: String, sink: OutgoingCall.Sink? = nil) -> OutgoingCall {
+        OutgoingCall(sink: sink) { [self] call, metadata in
             let head = HPACKHeaders.request(path, at: endpoint, security).adding(metadata)
             loop.execute { self.begin(call, head) }
         }

@@ -5,6 +5,8 @@ internal import Synchronization
 /// A call of grpc-swift's generated clients, between its tasks and its stream.
 final class OutgoingCall: StreamSpeaker, ClosableRPCWriterProtocol {
     typealias Answer = RPCResponsePart<[UInt8]>
+    /// Consumes each response on the event loop, so that none is copied or queued.
+    typealias Sink = @Sendable (UnsafeRawBufferPointer) throws -> Void
 
     private struct State {
         var bell: StreamBell?
@@ -23,13 +25,14 @@ final class OutgoingCall: StreamSpeaker, ClosableRPCWriterProtocol {
     private static let cancelled = RPCError(code: .cancelled, message: "the call was cancelled")
 
     private let start: @Sendable (OutgoingCall, Metadata) -> Void
+    private let sink: Sink?
     private let departure = Departure.current
     private let parts = AsyncStream<Answer>.makeStream()
     private let state = Mutex(State())
 
     /// - Parameter start: finds it a stream, or concludes it.
-    init(start: @escaping @Sendable (OutgoingCall, Metadata) -> Void) {
-        self.start = start
+    init(sink: Sink?, start: @escaping @Sendable (OutgoingCall, Metadata) -> Void) {
+        (self.sink, self.start) = (sink, start)
         // Our services have metadata only with errors.
         parts.continuation.yield(.metadata([:]))
     }
@@ -75,7 +78,8 @@ final class OutgoingCall: StreamSpeaker, ClosableRPCWriterProtocol {
 
     var listens: Bool { state.withLock { $0.unreadBytes < Self.unreadBytesMax } }
 
-    func receive(_ message: UnsafeRawBufferPointer) {
+    func receive(_ message: UnsafeRawBufferPointer) throws {
+        if let sink { return try state.withLock { if !$0.isOver { try sink(message) } } }
         let bytes = message.count + Self.answerOverhead
         state.withLock { $0.unreadBytes += bytes }
         parts.continuation.yield(.message(Array(message)))

@@ -5,8 +5,12 @@ package final class ResponseStream {
     private let call: OutgoingCall
     private var parts: OutgoingCall.Answers.Iterator
 
-    package init(_ path: String, _ request: [UInt8], over connection: Connection) async {
-        call = connection.transport.newCall(path)
+    /// - Parameter sink: receives the responses instead of `next`, on the event loop.
+    package init(
+        _ path: String, _ request: [UInt8], over connection: Connection,
+        sink: (@Sendable (UnsafeRawBufferPointer) throws -> Void)? = nil
+    ) async {
+        call = connection.transport.newCall(path, sink: sink)
         parts = OutgoingCall.Answers(call: call).makeAsyncIterator()
         // `next` reports why a write has failed.
         try? await call.write(contentsOf: [.message(request), .metadata([:])])
@@ -14,6 +18,8 @@ package final class ResponseStream {
     }
 
     deinit { call.cancel() }
+
+    func cancel() { call.cancel() }
 
     /// Returns `nil` after the last response, or throws the call's `RPCError`.
     package func next() async throws -> [UInt8]? {

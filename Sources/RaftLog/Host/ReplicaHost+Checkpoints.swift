@@ -22,8 +22,11 @@ extension ReplicaHost {
     /// See `ReplicaDriver.limitLog`.
     package func limitLog(toBytes bytes: Int) { leave([.limitLog(bytes: bytes)]) }
 
-    /// Keeps the log from the applied index on, for a member that is about to receive a snapshot.
+    /// Keeps the log from the applied index on, for a member that is about to receive a snapshot. If another
+    /// replica sends it, replication resumes from that index.
     package func retainLog(for member: ReplicaID) {
-        post(.snapshotStarted(to: member, LogPosition(index: status.applied, term: 0)))
+        let position = LogPosition(index: status.applied, term: 0)
+        exported.withLock { $0.latest[member]?.position = position }
+        post(.snapshotStarted(to: member, position))
     }
 }

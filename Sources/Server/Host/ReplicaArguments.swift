@@ -23,6 +23,8 @@ struct ReplicaArguments {
             "--nodes-per-host=\(share.neighbors)", "--cache-size=\(share.cache)", "--memory-share=\(share.budget)",
             "--exit-with-parent", "--managed",
         ]
+        if let host = replica.host { words.append("--on-host=\(host)") }
+        if !options.zone.isEmpty { words.append("--in-zone=\(options.zone)") }
         if !bootstraps { words += ["--joining-address=\(replica.address)"] + members.map { "--member-id=\($0.id)" } }
         words += options.nodeFlags + timeoutFlags + forkPoints.map { "--fork-point=\($0)" }
         guard replica.gid != .controller else { return words + ["--shards=\(registry.settings.shards)"] }

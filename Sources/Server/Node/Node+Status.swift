@@ -50,8 +50,8 @@ extension Node {
         status.httpAddress = httpAddress
         status.respAddress = respAddress
         metrics.complete(&status, pending: host?.pendingProposals ?? 0)
-        status.rebuild = pacer.rebuildProgress
-        status.transferredBytes = pacer.transferredBytes.load(ordering: .relaxed)
+        status.rebuild = throttle.rebuildProgress
+        status.transferredBytes = throttle.transferredBytes.load(ordering: .relaxed)
         status.peers = probe.report
         status.isControllerUnreachable = controllerContact.isLost
         status.balancesLeaders = options.balancesLeaders && !compaction.isRunning

@@ -20,6 +20,7 @@ extension Node: ReplicaTransport {
 
 extension Node: TransferNode {
     var address: String { options.address }
+    var locality: Locality { Locality(host: options.hostID, zone: options.zone) }
     var replica: (any RaftReplica)? { host }
     var peers: any TransferPeers { calls }
     /// The hash of the bootstrap record; empty until this replica has it.
@@ -62,8 +63,7 @@ extension Node: ShardNode where Machine == GroupMachine {
     func noteIsKnown(_ isKnown: Bool) { if fence.current?.replacement == nil { self.isKnown(isKnown) } }
     func onChange(_ body: @escaping @Sendable () -> Void) { follow(body) }
 
-    func commonFormats(probing: Bool) async -> [String] {
-        if probing { await probe.probeUnheard(fellows) { await self.identify(self.address(of: $0)) } }
-        return probe.common(of: engine.batchFormats)
+    func condition(at address: String, of gid: GroupID) async -> (any MemberCondition)? {
+        await calls.identify(address, gid: gid, from: id, incarnation)
     }
 }

@@ -31,7 +31,7 @@ final class Node<Machine: StateMachine>: Sendable {
     let runtime: any Runtime = SystemRuntime()
     let files: any TransferFiles
     let transferSpace: TransferSpace
-    let pacer: TransferPacer
+    let throttle: NodeThrottle
     let exports: ExportStore
     let space: SpaceGuard
     let metrics: NodeMetrics
@@ -45,7 +45,7 @@ final class Node<Machine: StateMachine>: Sendable {
     let work: OpenWork = OpenWork()
     let compaction: CompactionJob = CompactionJob()
     private let spaceTask: Task<Void, Never>
-    private let pacerTask: Task<Void, Never>
+    private let throttleTask: Task<Void, Never>
     private let probeTask = Mutex<Task<Void, Never>?>(nil)
     private let spaceWatchTask: Mutex<Task<Void, Never>?> = Mutex(nil)
     private let reliefTask = Mutex<Task<Void, Never>?>(nil)
@@ -141,18 +141,18 @@ final class Node<Machine: StateMachine>: Sendable {
         self.space = space
         let metrics = NodeMetrics()
         self.metrics = metrics
-        let pacer = TransferPacer(limit: options.moveRate, runtime) { metrics.waits }
-        self.pacer = pacer
-        files = DiskFiles(directories: directory.staging, engine: engine)
+        let throttle = NodeThrottle(limit: options.moveRate, runtime) { metrics.waits }
+        self.throttle = throttle
+        files = DiskFiles(staging: directory.staging, engine: engine)
         transferSpace = TransferSpace(space, runtime)
-        let exports = ExportStore(runtime, pacer)
+        let exports = ExportStore(runtime, throttle)
         self.exports = exports
         // Release 0.3.0 kept interrupted transfers.
         directory.staging.removeLeftovers(but: [])
         spaceTask = Task {
             await space.reclaim { exports.removeKept() }
         }
-        pacerTask = Task { await pacer.run() }
+        throttleTask = Task { await throttle.run() }
         refreshKnownVersion()
     }
 
@@ -479,7 +479,7 @@ final class Node<Machine: StateMachine>: Sendable {
         links.stop()
         spaceTask.cancel()
         spaceWatchTask.withLock { $0 }?.cancel()
-        pacerTask.cancel()
+        throttleTask.cancel()
         probeTask.withLock { $0 }?.cancel()
         reliefTask.withLock { $0 }?.cancel()
         do throws(EngineError) { try engine.close() } catch { log.error("closing the engine: \(error)") }

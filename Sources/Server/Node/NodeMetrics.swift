@@ -128,7 +128,7 @@ package final class NodeMetrics: Sendable {
 
     private func meters(_ operation: Operation) -> OperationMeters { operations[operation.rawValue] }
 
-    var waits: TransferPacer.Waits {
+    var waits: NodeThrottle.Load {
         var requests = DurationHistogram()
         for operation in operations { requests += operation.latency.value }
         return (requests, diskSync.value, loads.withLock { $0.map { $0.reads + $0.writes } }, Crowding.isFelt)

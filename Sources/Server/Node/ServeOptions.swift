@@ -76,6 +76,8 @@ public struct ServeOptions: Sendable {
     var cores: Int = 1
     /// The shard group replicas of a managed host, which share its disk.
     package var diskShares: Int = 1
+    /// Of a managed replica's host, and otherwise empty.
+    package var (hostID, zone): (String, String) = ("", "")
 
     package static let heartbeatIntervalDefault: Int = Int(RaftCore.Configuration().heartbeatInterval)
     package static let electionTimeoutDefault: Int = Int(RaftCore.Configuration().electionTimeout)

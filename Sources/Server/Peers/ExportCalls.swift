@@ -22,6 +22,8 @@ struct ExportCalls: ExportConnection {
         var request = Flotilla_V1_OpenExportRequest()
         (request.clusterID, request.identity) = (Data(party.clusterID), Data(party.identity))
         (request.gid, request.formats, request.receivers) = (party.gid.rawValue, terms.formats, UInt32(terms.receivers))
+        (request.indexMin, request.takesFiles) = (terms.indexMin, terms.takesFiles)
+        request.otherSenders = terms.otherSenders.map(\.rawValue)
         request.newestVersion = ClusterVersion.newest.rawValue
         switch subject {
         case .snapshot(let incarnation): request.snapshotFor = Data(incarnation.bytes)
@@ -36,14 +38,12 @@ struct ExportCalls: ExportConnection {
 
     func read(
         _ export: UInt64, _ batch: BatchID, offset: UInt64,
-        _ receive: @escaping @Sendable (ArraySlice<UInt8>) async throws -> Void
+        _ receive: @escaping @Sendable (UnsafeRawBufferPointer) throws -> Void
     ) async throws {
         var request = Flotilla_V1_ReadExportRequest()
         (request.gid, request.id, request.offset) = (party.gid.rawValue, export, offset)
         (request.family, request.file) = (UInt32(batch.family), UInt32(batch.number))
-        try await ExportPieceFrame.read(request, over: connection) { response in
-            for try await piece in response.messages { try await receive(piece.data) }
-        }
+        try await connection.readExport(request, receive)
     }
 
     func finish(_ export: UInt64) async throws -> ExportOffer {

@@ -24,6 +24,7 @@ struct Identified: MemberCondition {
     var wasMember: Bool
     /// In which its engine takes families; none from a program that doesn't say.
     var formats: [String]
+    var locality: Locality
     /// The newest cluster version that its build supports.
     var newestVersion: ClusterVersion
     /// The addresses with which it was started.
@@ -90,7 +91,8 @@ struct PeerCalls: TransferPeers {
             isShortOfSpace: response.shortOfSpace, space: SpaceReport(of: response),
             declinesLeadership: response.declinesLeadership,
             blockedAt: response.blockedAt, wasMember: response.wasMember,
-            formats: response.formats, newestVersion: ClusterVersion(newestOf: response), cluster: response.cluster,
+            formats: response.formats, locality: Locality(host: response.host, zone: response.zone),
+            newestVersion: ClusterVersion(newestOf: response), cluster: response.cluster,
             answer: BootstrapCore.Answer(incarnation: found, record: record))
     }
 

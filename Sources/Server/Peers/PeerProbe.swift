@@ -6,7 +6,7 @@ internal import RaftLog
 internal import Synchronization
 
 /// Measures how long the other members take to answer a small call. (The Raft stream goes one way, and its messages wait
-/// for disks.) It keeps what they say of their engines.
+/// for disks.)
 final class PeerProbe: Sendable {
     /// A member counts as unreachable after this many probes without a response.
     private static let missedProbesMax: Int = 2
@@ -17,8 +17,6 @@ final class PeerProbe: Sendable {
         var last: UInt64 = 0
         /// Monotonic milliseconds; `nil` before the first answer.
         var heardAt: UInt64?
-        /// As it said last; none before that.
-        var formats: [String] = []
         var isUnsupported: Bool = false
         var missedProbes: Int = 0
     }
@@ -55,11 +53,6 @@ final class PeerProbe: Sendable {
         }
     }
 
-    /// The same once, for those who haven't answered since this process began.
-    func probeUnheard(_ members: [Member], ask: @escaping @Sendable (Member) async -> Identified?) async {
-        await probe(peers.withLock { peers in members.filter { peers[$0.id]?.heardAt == nil } }, ask)
-    }
-
     private func probe(_ members: [Member], _ ask: @escaping @Sendable (Member) async -> Identified?) async {
         await withTaskGroup(of: Void.self) { group in
             for member in members {
@@ -87,18 +80,11 @@ final class PeerProbe: Sendable {
             peer.roundTrips.record(nanoseconds)
             peer.last = nanoseconds
             peer.heardAt = now
-            peer.formats = answer.formats
             peer.isUnsupported = answer.newestVersion < ClusterVersion.supported.lowerBound
             defer { peers[member.id] = peer }
             return exchange(&peer.missedProbes, with: 0)
         }
         if missed >= Self.missedProbesMax { log.notice("member \(member.id) at \(member.address) is reachable again") }
-    }
-
-    /// Those of these forms that no other member is known to lack, also none that is away by now.
-    func common(of formats: [String]) -> [String] {
-        let others = peers.withLock { $0.values.map(\.formats) }.filter { !$0.isEmpty }
-        return formats.filter { format in others.allSatisfy { $0.contains(format) } }
     }
 
     /// The others, by id, as a status shows them.

@@ -3,8 +3,10 @@ internal import FlotillaTransfer
 
 /// Stores batches in a node's engine and staging area.
 struct DiskFiles: TransferFiles {
-    let directories: any TransferDirectories
+    let staging: StagingArea
     let engine: any StorageEngine
+
+    var directories: any TransferDirectories { staging }
 
     func importer(for family: FamilyID, format: String) throws(EngineError) -> any BatchImporter {
         try engine.importer(for: family, format: format)
@@ -15,4 +17,8 @@ struct DiskFiles: TransferFiles {
     }
 
     func read(_ path: String) throws(EngineError) -> [UInt8] { try readFile(path, limit: ExportBatch.bytesMax) }
+
+    func takeChunk(_ reference: [UInt8]) throws(EngineError) -> [UInt8] {
+        try FileReference.takeChunk(reference, beside: staging.path)
+    }
 }

@@ -72,7 +72,7 @@ public struct MigrationSource: Sendable {
         switch step {
         case .prepare(let target, let pace):
             // Behind a long log, a lower limit would take effect too late.
-            hasThrottled = state.throttle.slows(shard.shard)
+            hasThrottled = state.throttle.hasAllowance(shard.shard)
             if hasThrottled { state.throttle.allow(pace.bytesAllowed, to: shard.shard, now: now) }
             return .propose(.prepare(shard, to: target))
         // A new leader lacks the hashes, and a scan would keep the shard frozen too long. The entry confirms leadership.
@@ -117,7 +117,7 @@ public struct MigrationSource: Sendable {
                 return .read(shard.shard)
             }
             let changed = record.tracking?.bytes ?? 0
-            state.throttle.weigh(shard.shard, changed: changed)
+            state.throttle.measure(shard.shard, changed: changed)
             return .prepared(
                 PreparedShard(through: reading.applied, bytes: changed, isFrozen: record.state != .serving))
         case .void: return Self.unexpectedEvent

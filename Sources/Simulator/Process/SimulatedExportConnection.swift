@@ -2,6 +2,7 @@ internal import Engines
 internal import FlotillaSharding
 internal import FlotillaTransfer
 internal import Keyspace
+internal import RaftHost
 internal import RaftLog
 
 /// Reads an export over the simulated network, which damages or interrupts some batches.
@@ -25,7 +26,12 @@ final class SimulatedExportConnection: ExportConnection, @unchecked Sendable {
         let (party, build) = (party, peers.process.node.build)
         let offer: ExportOffer = try await peers.call("for an export", at: address, isWatched: false) { peer in
             var terms = terms
+            // Tables would need real files.
+            if peer.engine.batchFormats.count > 1 { terms.takesFiles = false }
             // Earlier releases neither request nor send an outline.
+            if min(build, peer.node.build) < .v6 {
+                terms = ExportTerms(formats: terms.formats, receivers: terms.receivers)
+            }
             if min(build, peer.node.build) < .v5 { terms.receivers = 0 }
             return try await peer.exports.open(terms) { try await Self.export(subject, $0, from: peer, party, build) }
         }
@@ -48,6 +54,7 @@ final class SimulatedExportConnection: ExportConnection, @unchecked Sendable {
         case .repair(let request): return try await peer.moves(of: party).source.comparer.repairExport(request, ticket)
         case .snapshot(let receiver):
             try peer.check(party)
+            if peer.raft.status.role == .follower { peer.scheduler.count(\.followerSnapshots) }
             return try await peer.openSnapshot(
                 for: receiver, ticket, receiverSupports: build,
                 verifier: peer.moves?.source.comparer ?? ControllerVerifier())
@@ -57,7 +64,7 @@ final class SimulatedExportConnection: ExportConnection, @unchecked Sendable {
 
     func read(
         _ export: UInt64, _ batch: BatchID, offset: UInt64,
-        _ receive: @escaping @Sendable (ArraySlice<UInt8>) async throws -> Void
+        _ receive: @escaping @Sendable (UnsafeRawBufferPointer) throws -> Void
     ) async throws {
         if offset > 0 { peers.scheduler.count(\.resumed) }
         var bytes = try await peers.call("for batch \(batch.family)/\(batch.number)", at: address, isWatched: false) {
@@ -72,10 +79,10 @@ final class SimulatedExportConnection: ExportConnection, @unchecked Sendable {
             bytes[position] ^= 1
             peers.scheduler.count(\.damaged)
         } else if peers.scheduler.fails(percent: 2) {
-            try await receive(bytes[...position])
+            try bytes[...position].withUnsafeBytes(receive)
             throw PeerFailure("the connection broke")
         }
-        try await receive(bytes[...])
+        try bytes.withUnsafeBytes(receive)
     }
 
     func finish(_ export: UInt64) async throws -> ExportOffer {

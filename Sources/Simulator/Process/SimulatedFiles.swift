@@ -3,34 +3,49 @@ internal import FlotillaTransfer
 
 /// A process's spilled and kept batches, in memory.
 final class SimulatedFiles: TransferFiles, TransferDirectories, @unchecked Sendable {
-    /// By directory and full path.
-    private var files: [Substring: [String: [UInt8]]] = [:]
+    private var names: Set<String> = []
     private let node: WorldNode
     private let scheduler: VirtualRuntime
 
     init(_ node: WorldNode, _ scheduler: VirtualRuntime) { (self.node, self.scheduler) = (node, scheduler) }
 
     var directories: any TransferDirectories { self }
-    var spillCount: Int { files.keys.count { $0.hasPrefix("out") } }
+    var spillCount: Int { names.count { $0.hasPrefix("out") } }
 
     func make(_ kind: String) -> String {
         let name = "\(kind)-\(scheduler.random() % 1_000_000_000)"
-        files[name[...]] = [:]
+        scheduler.outbox.files[name[...]] = [:]
+        names.insert(name)
         if kind == "out" { scheduler.count(\.spilledExports) }
         return name
     }
 
-    func remove(_ directory: String) { files[directory[...]] = nil }
+    func remove(_ directory: String) {
+        names.remove(directory)
+        scheduler.outbox.files[directory[...]] = nil
+    }
+
     func removeSoon(_ directory: String) { remove(directory) }
 
     func write(_ batch: [UInt8], to path: String, sync: Bool) throws(EngineError) {
         try node.requireSpace(at: scheduler.now)
-        files[path.prefix { $0 != "/" }]?[path] = batch
+        scheduler.outbox.files[path.prefix { $0 != "/" }]?[path] = batch
     }
 
     func read(_ path: String) throws(EngineError) -> [UInt8] {
-        guard let batch = files[path.prefix { $0 != "/" }]?[path] else { throw .io(place: path, errno: 2) }
+        guard let batch = scheduler.outbox.files[path.prefix { $0 != "/" }]?[path] else {
+            throw .io(place: path, errno: 2)
+        }
         return batch
+    }
+
+    func takeChunk(_ reference: [UInt8]) throws(EngineError) -> [UInt8] {
+        let path = FileReference.name(in: reference)
+        guard let chunk = scheduler.outbox.files[path.prefix { $0 != "/" }]?.removeValue(forKey: path),
+            !scheduler.fails(percent: 1)
+        else { throw .unsupported("reading \(path)") }
+        scheduler.count(\.sharedFiles)
+        return chunk
     }
 
     func importer(for family: FamilyID, format: String) throws(EngineError) -> any BatchImporter {

@@ -14,8 +14,9 @@ final class SimulatedProcess: ShardNode, @unchecked Sendable {
     let raft: SimulatedRaft
     let (options, knobs): (World.Options, Knobs)
     let party: Party
+    let locality: Locality
     let log: Logger
-    let pacer: TransferPacer
+    let throttle: NodeThrottle
     let exports: ExportStore
     let transferSpace: TransferSpace
     let integrity: ReplicaIntegrity
@@ -35,20 +36,21 @@ final class SimulatedProcess: ShardNode, @unchecked Sendable {
         (options, knobs, initialVersion) = (world.options, world.knobs, world.initialVersion)
         party = Party(
             clusterID: world.groups[.controller].identity, gid: node.group, identity: world.groups[node.group].identity)
+        locality = node.build < .v6 ? Locality() : world.locality(of: index)
         let handler = TraceLog(scheduler: scheduler, logLevel: world.trace == nil ? .error : .debug)
         log = Logger(label: node.name) { _ in handler }
         storage = SimulatedFiles(node, scheduler)
         raft = SimulatedRaft(node, shell, scheduler, world.options)
-        // Simulated clients are too slow for the pacer to notice, so some runs report a saturated machine during faults.
+        // Simulated clients are too slow for the throttle to notice, so some runs report a saturated machine during faults.
         let saturates = world.options.seed % 5 == 4 && world.options.plant == nil
-        pacer = TransferPacer(limit: nil, scheduler) { [count = world.knobs.shardCount] in
+        throttle = NodeThrottle(limit: nil, scheduler) { [count = world.knobs.shardCount] in
             let isCrowded = saturates && count > 1 && !scheduler.outbox.isCalm
             let counts = [isCrowded ? scheduler.now : 0] + DurationHistogram().counts.dropFirst()
             let requests = DurationHistogram(counts: counts, sumNanoseconds: 0) ?? DurationHistogram()
             // With one shard, all requests are for the migrating one.
             return (requests, DurationHistogram(), count == 1 ? [scheduler.now] : [], isCrowded)
         }
-        exports = ExportStore(scheduler, pacer)
+        exports = ExportStore(scheduler, throttle)
         transferSpace = TransferSpace(SimulatedSpace(node, scheduler, seed: world.options.seed), scheduler)
         alarms = NodeAlarms(log: log)
         integrity = try ReplicaIntegrity(shell.engine, shell.layout, alarms: alarms)
@@ -98,7 +100,6 @@ final class SimulatedProcess: ShardNode, @unchecked Sendable {
     func fencing(of shard: ShardID) -> KvError? { node.fence?.refusal(of: shard) }
     func noteIsKnown(_ isKnown: Bool) {}
     func onChange(_ body: @escaping @Sendable () -> Void) { changeHandler = body }
-    func commonFormats(probing: Bool) async -> [String] { engine.batchFormats }
 
     func setAside(_ scope: CheckScope, foundAt index: LogIndex) throws -> String {
         try node.requireSpace(at: scheduler.now)
@@ -107,6 +108,8 @@ final class SimulatedProcess: ShardNode, @unchecked Sendable {
 
     private struct Condition: MemberCondition {
         var id: ReplicaID
+        var locality: Locality
+        var formats: [String]
         var newestVersion: ClusterVersion
         var blockedAt: LogIndex
         var isShortOfSpace: Bool
@@ -114,10 +117,15 @@ final class SimulatedProcess: ShardNode, @unchecked Sendable {
     }
 
     func condition(of member: Member) async -> (any MemberCondition)? {
-        try? await calls.call("for its condition", at: member.address, timeout: settings.pollInterval) { peer in
+        await condition(at: member.address, of: party.gid)
+    }
+
+    func condition(at address: String, of gid: GroupID) async -> (any MemberCondition)? {
+        try? await calls.call("for its condition", at: address, timeout: settings.pollInterval) { peer in
+            guard peer.party.gid == gid else { throw KvError(.failedPrecondition, "it is in another group") }
             let driver = peer.raft.shell.driver
             return Condition(
-                id: peer.id, newestVersion: peer.node.build,
+                id: peer.id, locality: peer.locality, formats: peer.engine.batchFormats, newestVersion: peer.node.build,
                 blockedAt: driver.waitsFor == nil ? 0 : driver.core.applied + 1,
                 isShortOfSpace: peer.node.fullUntil > peer.scheduler.now,
                 declinesLeadership: peer.alarms[.damagedShard] != nil)

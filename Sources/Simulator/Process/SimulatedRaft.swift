@@ -28,7 +28,6 @@ final class SimulatedRaft: RaftReplica, @unchecked Sendable {
     func handOver() { post(.handOver) }
     func tryStagedAgain() { post(.staged) }
     func holdLog(for duration: Milliseconds) { shell.driver.holdLog(for: duration, now: scheduler.now) }
-    func retainLog(for member: ReplicaID) { post(.snapshotStarted(to: member, shell.driver.core.applied)) }
     func claimCheckpoint(at index: LogIndex) -> (any ReadSnapshot)? { shell.checkpoints.claim(index) }
     func expireCheckpoints() { shell.checkpoints.expire(now: scheduler.now) }
 
@@ -43,6 +42,11 @@ final class SimulatedRaft: RaftReplica, @unchecked Sendable {
     func holdProposals(for duration: Milliseconds) {
         guard options.plant == nil, options.seed % 7 != 0 else { return }
         scheduler.emit { $0.post(.holdProposals(duration + 5 * $0.network.diskDelayMax), to: $1) }
+    }
+
+    func retainLog(for member: ReplicaID) {
+        offers[member]?.index = shell.driver.core.applied
+        post(.snapshotStarted(to: member, shell.driver.core.applied))
     }
 
     func beginExport(for member: ReplicaID?, of snapshot: any ReadSnapshot) throws(EngineError) -> (

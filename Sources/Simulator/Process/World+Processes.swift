@@ -1,4 +1,5 @@
 internal import Engines
+internal import FlotillaPlacement
 internal import FlotillaSharding
 internal import FlotillaTransfer
 internal import Keyspace
@@ -29,10 +30,21 @@ extension World {
             }
         }
         scheduler.spawn { await mover.run() }
-        scheduler.spawn { await process.pacer.run() }
+        scheduler.spawn { await process.throttle.run() }
         guard options.plant == nil else { return }
         scheduler.spawn { await ConsistencyMonitor(comparer: source.comparer).run() }
         observeConsistency(on: node)
+    }
+
+    /// Without managed hosts, two thirds of the runs pretend that the nodes share five hosts in two zones.
+    func locality(of index: Int) -> Locality {
+        let node = nodes[index]
+        guard isManaged else {
+            let host = (node.group.rawValue + node.id.rawValue) % 5
+            return options.seed % 3 == 0 ? Locality() : Locality(host: "h\(host)", zone: "z\(host % 2)")
+        }
+        let host = managed.registry[group: node.group]?[replica: node.id.rawValue]?.host ?? ""
+        return Locality(host: host, zone: managed.registry[host: host]?.zone ?? "")
     }
 
     private mutating func transferSettings() -> TransferSettings {

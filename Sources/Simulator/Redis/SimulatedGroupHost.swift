@@ -55,7 +55,7 @@ final class SimulatedGroupHost: SimulatedHost, GroupReplica, @unchecked Sendable
 
     func admits(_ bytes: Int, to shard: ShardID, orLater later: @escaping @Sendable (Bool) -> Void) -> Bool {
         guard let waiting, !waiting.admits(bytes, to: shard, orLater: later) else { return true }
-        if !waiting.throttle.slows(shard) { emit { world, _ in world.report.curbed += 1 } }
+        if !waiting.throttle.hasAllowance(shard) { emit { world, _ in world.report.curbed += 1 } }
         return false
     }
 

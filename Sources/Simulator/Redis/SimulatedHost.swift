@@ -12,6 +12,8 @@ internal import RaftLog
 final class Outbox {
     var now: UInt64 = 0
     var isCalm: Bool = false
+    /// The `SimulatedFiles` of all processes, by directory and full path.
+    var files: [Substring: [String: [UInt8]]] = [:]
     var effects: [(node: Int, life: UInt64, perform: (inout World) throws -> Void)] = []
 }
 

@@ -32,7 +32,7 @@ struct Knobs {
     let changesBytesMax: Int
     /// When a target has so little left to copy that it freezes.
     private(set) var copying: CopyLimits
-    let curbing: CurbLimits
+    let curbing: WriteThrottle.Minimums
     /// How long a move may come no further before it is ended.
     let movePatience: UInt64
     /// How much longer values are than they need to be.
@@ -93,7 +93,7 @@ struct Knobs {
             isHot || options.deletesInBulk ? [8_192, 1 << 20] : [options.watches ? 200 : 1, 200, 1 << 20])
         let left: UInt64 = pick(isHot ? [2_000, 20_000] : [0, 100, 1_000, 256 << 10])
         copying = CopyLimits(bytesLeftMax: left, bytesAllowedMin: left / 2)
-        curbing = CurbLimits(freeBytesMin: left, rateMin: isHot ? 20_000 : 500)
+        curbing = WriteThrottle.Minimums(freeBytes: left, bytesPerSecond: isHot ? 20_000 : 500)
         padding = pick(isHot ? [0, 60, 500] : [0, 0, 0, 500])
         streamQueueMax = pick([2, 1_000])
         administratorPace = isHot ? 100 : pick([250, 600, 1_500])

@@ -27,7 +27,7 @@ extension World {
         }
         if shell.driver.core.contradictsLeader { return try setAsideDivergedCopy(node) }
         if shell.driver.core.hasLostEntries { return try stopOutdatedCopy(node) }
-        report.copyPauses = max(report.copyPauses, nodes[node].process?.pacer.pauseCount ?? 0)
+        report.copyPauses = max(report.copyPauses, nodes[node].process?.throttle.pauseCount ?? 0)
         report.heldProposals += max(0, shell.held.count - held)
         // The group's own come in beside what clients have waiting.
         for case .proposal(let token?, .success) in shell.verdicts {

@@ -29,6 +29,9 @@ extension World {
         /// Copies that members got from their own group, and moves that were ended by force.
         public var fromFellows = 0
         public var forced = 0
+        /// Batches from a replica on the same host, and snapshots that a follower was asked for.
+        public var sharedFiles: Int = 0
+        public var followerSnapshots: Int = 0
         /// Of these, those whose target had begun to decide.
         public var overruled = 0
         /// Groups that lost all their disks, and writes that were lost with them or by force.
@@ -116,6 +119,8 @@ extension World {
             runsWithMoves += other.runsWithMoves
             resumed += other.resumed
             fromFellows += other.fromFellows
+            sharedFiles += other.sharedFiles
+            followerSnapshots += other.followerSnapshots
             forced += other.forced
             overruled += other.overruled
             spilledExports += other.spilledExports
@@ -184,6 +189,7 @@ extension World {
                 + "\(silentlyDamaged) shards silently damaged, \(repairs) repairs, \(undetectable) undetectable, "
                 + "\(madeUnreadable) shards unreadable, \(snapshotRepairs) repairs by snapshot, "
                 + "\(damaged) copies damaged, \(fromFellows) from fellow members, \(curbed) writes curbed, "
+                + "\(sharedFiles) batches passed as files, \(followerSnapshots) snapshots from followers, "
                 + "\(splitEntries) pages ended inside an entry, \(heldProposals) proposals held, "
                 + "\(copyPauses) copy pauses, \(clockRestarts) shard clock restarts, "
                 + "\(streamedExports) exports pinned (\(closedExports) closed for space), "

@@ -45,15 +45,18 @@ extension ReplicaComparer: ExportVerifier {
 
     /// Exports a migrating shard while the other voters scan theirs, and confirms it only if a quorum agrees.
     ///
-    /// - Parameter export: passes its hashes to the witness, so that this replica needs no scan.
+    /// - Parameters:
+    ///   - senders: the voters that export it too. They are asked last, when their own export has at least started.
+    ///   - export: passes its hashes to the witness, so that this replica needs no scan.
     func confirmedExport(
-        of shard: ShardEpoch, at index: LogIndex, _ export: () async throws -> ExportOffer
+        of shard: ShardEpoch, at index: LogIndex, beside senders: Set<ReplicaID>,
+        _ export: () async throws -> ExportOffer
     ) async throws -> ExportOffer {
         node.replica?.expedite()
         let (offer, tally) = try await compare(
-            DigestRequest(.migration(shard, isFrozen: false), at: index), receiver: nil
+            DigestRequest(.migration(shard, isFrozen: false), at: index), receiver: nil, askingLast: senders
         ) {
-            let offer = try await export()
+            let offer = try await witness.whileExporting(shard, export)
             return (offer, try await witness.statement(about: shard, isFrozen: false).digest)
         }
         try tally.approve(.migration, from: node.id)

@@ -110,15 +110,22 @@ package struct ReplicaComparer: Sendable {
     }
 
     /// Runs `read` on this replica while the other voters compute their digests. A slow voter does not delay a majority.
+    ///
+    /// - Parameter last: the voters that are asked only after `read`.
     func compare<Value: Sendable>(
-        _ request: DigestRequest, receiver: ReplicaID?, _ read: () async throws -> (Value, ReplicaDigest)
+        _ request: DigestRequest, receiver: ReplicaID?, askingLast last: Set<ReplicaID> = [],
+        _ read: () async throws -> (Value, ReplicaDigest)
     ) async throws -> (Value, DigestTally) {
         var tally: DigestTally = DigestTally(try node.runningReplica().status.membership, receiver: receiver)
         let others: [Member] = tally.witnesses.filter { $0.id != node.id }
         let (responses, post) = AsyncStream.makeStream(of: (ReplicaID, ReplicaDigest?).self)
         // They run to their end: a slow voter's scan is needed if another voter fails before the freeze.
-        for member in others { node.runtime.spawn { _ = post.yield((member.id, await digest(request, of: member))) } }
+        func ask(_ member: Member) {
+            node.runtime.spawn { _ = post.yield((member.id, await digest(request, of: member))) }
+        }
+        for member in others where !last.contains(member.id) { ask(member) }
         let (value, own): (Value, ReplicaDigest) = try await read()
+        for member in others where last.contains(member.id) { ask(member) }
         tally.digests[node.id] = own
         for await (id, digest) in responses.prefix(others.count) {
             tally.digests[id] = digest

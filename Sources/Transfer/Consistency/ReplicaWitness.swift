@@ -17,6 +17,8 @@ package final class ReplicaWitness: Sendable {
 
     let node: any ShardNode
     private let state: Mutex<State> = Mutex(State())
+    /// One element for each running export.
+    private let exporting: Monitor<[ShardEpoch]> = Monitor([])
 
     init(node: any ShardNode) { self.node = node }
 
@@ -56,21 +58,11 @@ package final class ReplicaWitness: Sendable {
 
     /// The caller closes the snapshot.
     func claimCheckpoint(at index: LogIndex) async throws -> any ReadSnapshot {
-        try await waitUntilApplied(index)
+        try await node.waitUntilApplied(index, upTo: node.settings.applyTimeout)
         guard let snapshot = node.replica?.claimCheckpoint(at: index) else {
             throw KvError(.unavailable, "node \(node.id) no longer holds its state at log index \(index)")
         }
         return snapshot
-    }
-
-    private func waitUntilApplied(_ index: LogIndex) async throws {
-        let isApplied = await node.waitForReplica(upTo: node.settings.applyTimeout) { status in
-            if status.applied < index { node.replica?.expedite() }
-            return status.applied >= index
-        }
-        guard isApplied else {
-            throw KvError(.unavailable, "node \(node.id) has not applied log index \(index)")
-        }
     }
 
     // MARK: - Digests
@@ -78,7 +70,8 @@ package final class ReplicaWitness: Sendable {
     package func digest(_ request: DigestRequest) async throws -> ReplicaDigest {
         switch request.subject {
         case .migration(let shard, let isFrozen):
-            try await waitUntilApplied(request.index)
+            try await node.waitUntilApplied(request.index, upTo: node.settings.applyTimeout)
+            if !isFrozen { try await exporting.wait { !$0.contains(shard) || hasScanned(shard) ? () : nil } }
             return try await statement(about: shard, isFrozen: isFrozen).digest
         case .range(let range):
             let snapshot: any ReadSnapshot = try await claimCheckpoint(at: request.index)
@@ -87,6 +80,13 @@ package final class ReplicaWitness: Sendable {
                 try node.noticingDamage { try ReplicaDigest(range, of: node.layout, in: snapshot) }
             }
         }
+    }
+
+    /// Requests for the shard's digest wait for this export instead of starting a second scan.
+    func whileExporting<Value>(_ shard: ShardEpoch, _ export: () async throws -> Value) async rethrows -> Value {
+        exporting.update { $0.append(shard) }
+        defer { exporting.update { if let index = $0.firstIndex(of: shard) { $0.remove(at: index) } } }
+        return try await export()
     }
 
     /// Scans the shard once per migration.
@@ -109,7 +109,7 @@ package final class ReplicaWitness: Sendable {
 
     private func scan(_ shard: ShardEpoch) async throws {
         defer { state.withLock { $0.scans[shard] = nil } }
-        keep(try await node.view(at: node.pacer.pace.priority) { try MigrationBase(scanning: shard, in: $0) })
+        keep(try await node.view(at: node.throttle.current.priority) { try MigrationBase(scanning: shard, in: $0) })
     }
 
     package func hasScanned(_ shard: ShardEpoch) -> Bool { state.withLock { $0.bases[shard.shard]?.shard == shard } }

@@ -32,10 +32,10 @@ package protocol TransferPeers: Sendable {
 /// One transfer's own connection, so that heartbeats never wait behind its data.
 package protocol ExportConnection: Sendable {
     func open(_ subject: ExportSubject, _ terms: ExportTerms) async throws -> ExportOffer
-    /// Passes the batch's pieces in order.
+    /// Passes the batch's pieces in order. `receive` must not block, and is not called after the return.
     func read(
         _ export: UInt64, _ batch: BatchID, offset: UInt64,
-        _ receive: @escaping @Sendable (ArraySlice<UInt8>) async throws -> Void
+        _ receive: @escaping @Sendable (UnsafeRawBufferPointer) throws -> Void
     ) async throws
     func finish(_ export: UInt64) async throws -> ExportOffer
     /// If the request is lost, the export expires.
@@ -64,6 +64,8 @@ package protocol ControllerPeer: Sendable {
 /// A member's report on itself.
 package protocol MemberCondition: Sendable {
     var id: ReplicaID { get }
+    var locality: Locality { get }
+    var formats: [String] { get }
     var newestVersion: ClusterVersion { get }
     /// The entry at which apply is paused, or 0.
     var blockedAt: LogIndex { get }

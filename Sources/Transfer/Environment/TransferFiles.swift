@@ -17,4 +17,6 @@ package protocol TransferFiles: Sendable {
     /// No file survives a restart. A sync only keeps dirty pages from delaying the log's next fsync.
     func write(_ batch: [UInt8], to path: String, sync: Bool) throws(EngineError)
     func read(_ path: String) throws(EngineError) -> [UInt8]
+    /// See `FileReference.takeChunk`.
+    func takeChunk(_ reference: [UInt8]) throws(EngineError) -> [UInt8]
 }

@@ -10,6 +10,7 @@ package protocol TransferNode: AnyObject, Sendable {
     var id: ReplicaID { get }
     var incarnation: Incarnation { get }
     var address: String { get }
+    var locality: Locality { get }
     /// This node's cluster and group.
     var party: Party { get }
     var settings: TransferSettings { get }
@@ -27,7 +28,7 @@ package protocol TransferNode: AnyObject, Sendable {
     var replica: (any RaftReplica)? { get }
 
     var exports: ExportStore { get }
-    var pacer: TransferPacer { get }
+    var throttle: NodeThrottle { get }
     var transferSpace: TransferSpace { get }
     var integrity: ReplicaIntegrity { get }
 
@@ -67,8 +68,8 @@ package protocol ShardNode: TransferNode {
     func noteIsKnown(_ isKnown: Bool)
     /// `body` runs after each change of the replica's role, term, leader, membership or pause. It must not block.
     func onChange(_ body: @escaping @Sendable () -> Void)
-    /// The formats that all members can load. With `probing`, it first asks those that have not reported theirs.
-    func commonFormats(probing: Bool) async -> [String]
+    /// Returns `nil` if no replica of that group responds within a second.
+    func condition(at address: String, of gid: GroupID) async -> (any MemberCondition)?
 }
 
 extension TransferNode {
@@ -137,6 +138,14 @@ extension TransferNode {
             guard waited < timeout, (try? await runtime.sleep(for: pause)) != nil else { break }
         }
         return false
+    }
+
+    func waitUntilApplied(_ index: LogIndex, upTo timeout: Milliseconds) async throws {
+        let isApplied = await waitForReplica(upTo: timeout) { status in
+            if status.applied < index { replica?.expedite() }
+            return status.applied >= index
+        }
+        guard isApplied else { throw KvError(.unavailable, "node \(id) has not applied log index \(index)") }
     }
 
     /// A voter that would keep leadership. Returns `nil` if there is none, or if this node does not lead.

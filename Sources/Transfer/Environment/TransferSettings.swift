@@ -6,10 +6,11 @@ package import RaftLog
 package struct TransferSettings: Sendable {
     package var moveTimeout: Milliseconds?
     package var copyLimits: CopyLimits = CopyLimits()
-    package var throttleLimits: CurbLimits = CurbLimits()
+    package var throttleLimits: WriteThrottle.Minimums = WriteThrottle.Minimums()
     /// The size of a page of changes. The target's writer waits while it stores one.
     package var pageBytes: Int = 256 << 10
-    package var batchBytes: Int = ExportBatch.targetBytes
+    /// Each batch costs a request. Backups keep the chunk size of archives.
+    package var batchBytes: Int = 2 * ExportBatch.targetBytes
     /// The memory for one export's batches.
     package var windowBytes: Int = 8 << 20
     package var injectedBug: MovePlant?

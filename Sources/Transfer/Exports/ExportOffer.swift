@@ -1,5 +1,6 @@
 internal import Bytes
 package import Engines
+package import RaftLog
 
 /// A sender's description of an export. It has an outline at first, and manifests once the export is confirmed.
 package struct ExportOffer: Sendable {
@@ -45,6 +46,12 @@ package struct ExportTerms: Sendable {
     package var formats: [String]
     /// The number of receivers that will share the export. With 0, this one waits for the confirmation before it reads.
     package var receivers: Int
+    /// The sender of a shard refuses unless it applies this index soon.
+    package var indexMin: LogIndex = 0
+    /// The other source replicas that export the shard.
+    package var otherSenders: Set<ReplicaID> = []
+    /// The receiver is on the sender's host. See `FileReference`.
+    package var takesFiles: Bool = false
 
     package init(formats: [String], receivers: Int) { (self.formats, self.receivers) = (formats, receivers) }
 }

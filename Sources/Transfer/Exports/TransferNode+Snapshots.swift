@@ -6,7 +6,7 @@ internal import Logging
 internal import RaftHost
 package import RaftLog
 
-/// Raft snapshots: the leader offers one, and the follower fetches it.
+/// Raft snapshots: the leader offers one, and the follower fetches it from the leader or from a voter in its own zone.
 extension TransferNode {
     // MARK: - Sender
 
@@ -16,11 +16,11 @@ extension TransferNode {
         member.address = address(of: member)
         do {
             // The export request of release cada8d8 looks like that of 70b7754.
-            if let peer = await condition(of: member) {
+            let peer = await condition(of: member)
+            if let peer {
                 try VersionGate.checkBuild(of: "its build", supports: peer.newestVersion, needs: activeVersion())
             }
-            let refusal = try await peers.offerSnapshot(
-                to: member, of: layout.gid, clusterID: party.clusterID, term: replica?.status.term ?? 0, from: address)
+            let refusal = try await offerSnapshot(to: member, in: peer?.locality ?? Locality())
             guard let refusal else { return true }
             log.info("node \(member.id) refused a snapshot: \(refusal)")
             try? await runtime.sleep(settings.pollInterval)
@@ -29,6 +29,44 @@ extension TransferNode {
             try? await runtime.sleep(settings.pollInterval / 2)
         }
         return false
+    }
+
+    /// Returns the reason of a refusal.
+    private func offerSnapshot(to member: Member, in place: Locality) async throws -> String? {
+        let term = replica?.status.term ?? 0
+        func offer(from sender: String) async throws -> String? {
+            try await peers.offerSnapshot(
+                to: member, of: layout.gid, clusterID: party.clusterID, term: term, from: sender)
+        }
+        if let sender = await nearerSender(for: member.id, in: place) {
+            replica?.retainLog(for: member.id)
+            do { return try await offer(from: address(of: sender)) } catch {
+                guard replica?.status.term == term else { throw error }
+                log.info("node \(sender.id) sent no snapshot to node \(member.id): \(reason(of: error))")
+            }
+        }
+        return try await offer(from: address)
+    }
+
+    /// A healthy voter in the receiver's zone, if the leader is in another one.
+    private func nearerSender(for receiver: ReplicaID, in place: Locality) async -> Member? {
+        guard layout.gid != .controller, !place.zone.isEmpty, place.distance(to: locality) == .far,
+            (try? activeVersion().supports(.quorumConfirmation)) == true, let status = replica?.status
+        else { return nil }
+        let voters = RoomSuccessor.candidates(
+            for: id, in: status.membership, live: status.live, matches: status.matches
+        )
+        .filter { $0.id != receiver }
+        // The sender needs a checkpoint, which must commit without the receiver.
+        guard voters.count + 1 >= status.membership.quorum else { return nil }
+        return await RoomSuccessor.first(among: voters) { voter in
+            guard let found = await condition(of: voter), found.id == voter.id,
+                place.distance(to: found.locality) < .far,
+                !found.declinesLeadership, found.blockedAt == 0, !found.isShortOfSpace
+            else { return false }
+            // It must know the receiver as a member.
+            return await waitForReplica(upTo: settings.pollInterval) { $0.matches[voter.id] ?? 0 >= status.last.index }
+        }
     }
 
     /// Exports the whole group.
@@ -50,7 +88,7 @@ extension TransferNode {
             throw KvError(.failedPrecondition, "the receiver is not a member of the group")
         }
         try requireApplying()
-        return try await verifier.verifiedExport(for: member) { [self] checkpoint in
+        let offer = try await verifier.verifiedExport(for: member) { [self] checkpoint in
             try await exports.export(for: ticket, isBackup: member == nil, on: self) { [self] in
                 let snapshot = try checkpoint ?? engine.snapshot()
                 try checkReceiver()
@@ -58,6 +96,11 @@ extension TransferNode {
                 return ExportSource(snapshot: snapshot, families: families, header: header.encodedAsVersion2)
             }
         }
+        // A follower's unconfirmed state may be older than the leader assumes.
+        guard !offer.isUnverified || member == nil || status.role == .leader else {
+            throw KvError(.unavailable, "no second replica confirms the snapshot of node \(id)")
+        }
+        return offer
     }
 
     package func requireApplying() throws(KvError) {

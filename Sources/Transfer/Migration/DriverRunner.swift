@@ -111,7 +111,7 @@ package final class DriverRunner: Sendable {
             return .prepared(prepared, by: source.leader)
         case .freeze(let shard, let index, var source):
             await node.runtime.failpoint("before-freeze")
-            node.replica?.holdProposals(for: node.pacer.pace.cutoverHold)
+            node.replica?.holdProposals(for: node.throttle.current.cutoverHold)
             let frozen = try await node.peers.freeze(shard, for: own, at: node.activeVersion(), after: index, &source)
             return .frozen(frozen, by: source.leader)
         case .collect(let shard, let decision, var source):
@@ -124,7 +124,7 @@ package final class DriverRunner: Sendable {
             let address = replica.membership[replica.id]?.address ?? ""
             try await node.peers.handOver(shard, to: own, leader: address, source)
             // Lets the redirected writes share an fsync with the held ones.
-            let hold = min(node.pacer.pace.cutoverHold, ProposalHold.durationMax)
+            let hold = min(node.throttle.current.cutoverHold, ProposalHold.durationMax)
             try await node.runtime.sleep(for: .milliseconds(hold / 20))
             return .done
         case .stage(let order, let member):

@@ -35,6 +35,8 @@ package final class SourceHandler: Sendable {
         guard case .prepared(let prepared) = try await execute(.prepare(shard, for: target, pace)) else {
             throw Self.unexpectedResponse
         }
+        // Followers export the shard only once they have applied this index.
+        node.replica?.expedite()
         return prepared
     }
 
@@ -42,7 +44,7 @@ package final class SourceHandler: Sendable {
         async throws -> FrozenShard
     {
         try await checkTarget(target, at: version, of: shard.shard)
-        node.replica?.holdProposals(for: node.pacer.pace.cutoverHold)
+        node.replica?.holdProposals(for: node.throttle.current.cutoverHold)
         defer { node.replica?.releaseProposals() }
         guard case .frozen(let frozen) = try await execute(.freeze(shard, for: target, after: index)) else {
             throw Self.unexpectedResponse
@@ -71,10 +73,10 @@ package final class SourceHandler: Sendable {
 
     package func adopt(_ map: ShardMap) {
         let leaving = map.leaving(node.layout.gid)
-        // Raft snapshots share the pacer, and keep the normal priority in a group without migrations.
+        // Raft snapshots share the throttle, and keep the normal priority in a group without migrations.
         let migrates = map.moves.contains { $0.move.from == node.layout.gid || $0.move.to == node.layout.gid }
-        node.pacer.note(leaving: leaving, priority: migrates ? map.movePriority : .normal)
-        (node.engine as? any SlicedLoadingEngine)?.setLoadRest(node.pacer.pace.rest)
+        node.throttle.note(leaving: leaving, priority: migrates ? map.movePriority : .normal)
+        (node.engine as? any SlicedLoadingEngine)?.setLoadRest(node.throttle.current.loadRest)
         waiting.adopt(map)
     }
 
@@ -141,11 +143,11 @@ package final class SourceHandler: Sendable {
         let (node, rows) = (node, try await node.view { try $0.frozen(shard) })
         var hashes = rows.map { _ in ShardHashes() }
         if case .family(let family)? = rows {
-            hashes = try await node.runtime.offload(at: .low) {
-                var scan = ShardScan(family)
-                try node.noticingDamage { try node.pacer.advance(&scan, in: node.engine, hasTime: true) }
-                return scan.hashes
+            var scan = ShardScan(family)
+            do { try await node.throttle.advance(&scan, in: node.engine, at: .low, yields: true) } catch {
+                try node.noticingDamage { throw error }
             }
+            hashes = scan.hashes
         }
         // A shard is frozen once per epoch, so one that is still frozen has not changed during the scan.
         var reading = try await node.view { try ShardReading(shard.shard, in: $0) }
@@ -166,6 +168,7 @@ package final class SourceHandler: Sendable {
     /// Exports a shard that migrates from or to this group. The header is the source's log index.
     package func openExport(of shard: ShardEpoch, isWhole: Bool, _ ticket: ExportTicket) async throws -> ExportOffer {
         if let refusal = node.integrity.refusal(of: shard.shard) { throw refusal }
+        try await node.waitUntilApplied(ticket.terms.indexMin, upTo: node.settings.pollInterval)
         let (isFrozen, index) = try await node.view { try ($0.frozen(shard) != nil, $0.moving(shard)?.through) }
         let subject = ExportStore.Subject(shard: shard, isFrozen: isFrozen, isWhole: isWhole)
         func open() async throws -> ExportOffer {
@@ -173,7 +176,7 @@ package final class SourceHandler: Sendable {
         }
         // The receiver of a frozen or staged shard compares it with hashes that a quorum has confirmed.
         guard let index, !isFrozen, try needsQuorum() else { return try await open() }
-        return try await comparer.confirmedExport(of: shard, at: index, open)
+        return try await comparer.confirmedExport(of: shard, at: index, beside: ticket.terms.otherSenders, open)
     }
 
     private func needsQuorum() throws -> Bool { try node.activeVersion().supports(.quorumConfirmation) }
@@ -189,9 +192,8 @@ package final class SourceHandler: Sendable {
         guard case .family(let family) = copy.rows else { return source }
         source.families = [family]
         let (size, began) = (try node.engine.statistics(of: family).bytes, node.runtime.now)
-        // Clients may be waiting for a frozen shard, so its export does not pause.
         if try reader.frozen(shard) == nil {
-            source.didProduce = { try self.throttle(shard.shard, of: size, exportedSince: began, after: $0) }
+            source.didProduce = { try self.throttleWriters(of: shard.shard, size: size, exportedSince: began) }
         }
         let isConfirmedByQuorum = try needsQuorum()
         source.didFinish = { [self] manifests in
@@ -206,19 +208,12 @@ package final class SourceHandler: Sendable {
         return source
     }
 
-    /// Slows the shard's writers if the node has no other clients, and otherwise the export. It blocks.
-    private func throttle(_ shard: ShardID, of size: UInt64, exportedSince began: Milliseconds, after slice: Duration)
-        throws
-    {
-        let (pace, now) = (node.pacer.pace, node.runtime.now)
-        if pace.servesOnlyLeaving {
-            waiting.source.withLock { $0.throttle.curb(shard, of: size, exportedSince: began, now: now) }
-            let current = try node.engine.snapshot()
-            defer { current.close() }
-            try node.noticingDamage { try chargeWriters(of: shard, GroupReader(node.layout, in: current)) }
-        }
-        if pace.yields, node.engine.capabilities.snapshotsMayLinger, now < began + TransferPace.restingMax {
-            pace.rest.take(after: slice, isCrowded: pace.isCrowded)
-        }
+    /// Slows the shard's writers if the node has no other clients. It blocks.
+    private func throttleWriters(of shard: ShardID, size: UInt64, exportedSince began: Milliseconds) throws {
+        guard node.throttle.current.servesOnlyLeaving else { return }
+        waiting.source.withLock { $0.throttle.limit(shard, of: size, exportedSince: began, now: node.runtime.now) }
+        let current = try node.engine.snapshot()
+        defer { current.close() }
+        try node.noticingDamage { try chargeWriters(of: shard, GroupReader(node.layout, in: current)) }
     }
 }

@@ -97,7 +97,7 @@ package final class TargetHandler: Sendable {
                 continue
             }
             await node.runtime.failpoint("changes-fetched")
-            if call.hasTime { try await node.pacer.carry(changes: sent.page.payloadBytes) }
+            if call.hasTime { try await node.throttle.wait(afterChanges: sent.page.payloadBytes) }
             if let refusal = call.refusal(of: sent.page, checksum: sent.checksum) {
                 last = refusal
                 continue
@@ -131,7 +131,7 @@ package final class TargetHandler: Sendable {
     /// Loads the shard from the source, or else from another member, and stages it.
     private func copy(_ call: ReplicaStaging, _ replica: any RaftReplica) async throws {
         let shard = call.order.shard
-        let fetch = await makeFetch(call, replica.status.membership)
+        let fetch = try await makeFetch(call, replica.status.membership)
         state.withLock { $0.progress[shard] = fetch.progress }
         let resumedBytes = fetch.progress.current.copiedBytes
         let (offer, loaded): (ExportOffer, FamilyImport)
@@ -155,7 +155,7 @@ package final class TargetHandler: Sendable {
                 "copied shard \(shard.shard) from group \(sender)",
                 metadata: [
                     "epoch": "\(shard.epoch)", "form": "\(offer.manifests.first?.format ?? "none")",
-                    "as of": "\(through)", "bytes resumed": "\(resumedBytes)",
+                    "sender": "\(fetch.senders[0].address)", "as of": "\(through)", "bytes resumed": "\(resumedBytes)",
                 ])
         } catch {
             loaded.discard()
@@ -163,7 +163,7 @@ package final class TargetHandler: Sendable {
         }
     }
 
-    private func makeFetch(_ call: ReplicaStaging, _ membership: Membership) async -> ExportFetch<FamilyImport> {
+    private func makeFetch(_ call: ReplicaStaging, _ membership: Membership) async throws -> ExportFetch<FamilyImport> {
         let order = call.order
         if let fetch = takeSuspended(where: { shard, _ in shard == order.shard }).first {
             // Without the source, a copy from before the freeze cannot catch up.
@@ -171,16 +171,49 @@ package final class TargetHandler: Sendable {
             fetch.discard()
         }
         await node.runtime.failpoint("before-fetch")
-        // All members share one export, in whichever order they ask.
-        let terms = ExportTerms(
-            formats: await node.commonFormats(probing: call.hasTime),
-            receivers: call.hasTime ? max(1, membership.members.count) : 1)
-        let holders = order.holders(own: node.party, membership, node.id).map { holder in
-            SourceGroup(
-                party: holder.party, addresses: state.withLock { $0.slots.inOrder(holder.addresses, for: order.shard) })
-        }
-        return ExportFetch(.shard(order.shard, isWhole: false), from: holders, terms: terms, on: node) { [node] in
+        let senders = await senders(for: order, membership)
+        // Cancelled probes have found nothing, and the next request would resume with their result.
+        try Task.checkCancellation()
+        return ExportFetch(.shard(order.shard, isWhole: false), from: senders, on: node) { [node] in
             FamilyImport(format: $0.format, call.hasTime ? .servingShard : .frozenShard, on: node)
+        }
+    }
+
+    /// The source's replicas, nearest first, and then the other members.
+    private func senders(for order: StageOrder, _ membership: Membership) async -> [ExportSender] {
+        var groups = order.holders(own: node.party, membership, node.id).map {
+            $0.senders(of: node.engine.batchFormats)
+        }
+        // A probe of an unreachable replica would prolong a freeze.
+        if case .through(let index) = order.goal {
+            let ranked = await rankSources(of: order, membership)
+            let silent = groups[0].filter { sender in !ranked.contains { $0.address == sender.address } }
+            groups[0] = ranked + silent
+            for position in groups[0].indices { groups[0][position].terms.indexMin = index }
+        }
+        return groups.flatMap { senders in
+            let addresses = state.withLock { $0.slots.inOrder(senders.map(\.address), for: order.shard) }
+            return addresses.compactMap { address in senders.first { $0.address == address } }
+        }
+    }
+
+    private func rankSources(of order: StageOrder, _ membership: Membership) async -> [ExportSender] {
+        let fellows = membership.members.filter { $0.id != node.id }.map(node.address(of:))
+        let probes = order.addresses.map { ($0, order.source.gid) } + fellows.map { ($0, node.party.gid) }
+        let responses = await probes.concurrentMap { [node] address, gid in
+            await node.condition(at: address, of: gid).map {
+                SenderChoice.Replica($0.id, at: address, in: $0.locality, formats: $0.formats)
+            }
+        }.compactMap(\.self)
+        func replica(at address: String) -> SenderChoice.Replica? { responses.first { $0.address == address } }
+        let own = SenderChoice.Replica(node.id, at: node.address, in: node.locality, formats: node.engine.batchFormats)
+        let choice = SenderChoice(
+            sources: order.addresses.compactMap(replica), targets: fellows.compactMap(replica) + [own])
+        return choice.senders(for: own).map { address, terms in
+            let isLocal = replica(at: address)?.locality.distance(to: node.locality) == .sameHost
+            return ExportSender(
+                party: order.source, address: address, terms: terms,
+                isSkippedIfDiskIsTight: isLocal && address != choice.firstSource)
         }
     }
 
@@ -208,8 +241,9 @@ package final class TargetHandler: Sendable {
     func keep(_ order: StageOrder, for members: Int) async {
         guard state.withLock({ $0.slots.beginKeeping(order.shard) }) else { return }
         let fetch = ExportFetch(
-            .shard(order.shard, isWhole: true), from: [SourceGroup(party: order.source, addresses: order.addresses)],
-            terms: ExportTerms(formats: [ChunkFormat.portable], receivers: 1), on: node
+            .shard(order.shard, isWhole: true),
+            from: SourceGroup(party: order.source, addresses: order.addresses).senders(of: [ChunkFormat.portable]),
+            on: node
         ) { [node] _ in try BatchFiles(on: node) }
         var files: BatchFiles?
         do {

@@ -12,12 +12,12 @@ package final class WaitingRequests: Sendable {
     /// Shared with `SourceHandler`, whose steps set the throttle. Lock it after `writes`.
     let source: Mutex<SourceState>
     private let node: any ShardNode
-    private let writes: Mutex<BrakedWrites<Write>> = Mutex(BrakedWrites())
+    private let writes: Mutex<WriteThrottle.Queue<Write>> = Mutex(WriteThrottle.Queue())
     private let waiters: Mutex<HandOvers<Waiter>> = Mutex(HandOvers())
 
     init(node: any ShardNode) {
         var state = SourceState()
-        state.throttle.curbLimits = node.settings.throttleLimits
+        state.throttle.minimums = node.settings.throttleLimits
         self.node = node
         source = Mutex(state)
     }
@@ -32,7 +32,7 @@ package final class WaitingRequests: Sendable {
 
     // MARK: - Throttled writes
 
-    package var throttle: WriteBrake { source.withLock { $0.throttle } }
+    package var throttle: WriteThrottle { source.withLock { $0.throttle } }
     package var mayThrottle: Bool { source.withLock { $0.throttle.isOn } }
 
     /// If it returns false, `write` receives the decision, possibly at once.
@@ -42,8 +42,8 @@ package final class WaitingRequests: Sendable {
         let now = node.runtime.now
         let (verdict, next) = writes.withLock { writes in
             source.withLock { source in
-                let verdict = writes.asked(write, of: bytes, to: shard, &source.throttle, now: now)
-                return (verdict, verdict == .waits ? writes.nextAlarm(source.throttle, now: now) : nil)
+                let verdict = writes.submit(write, of: bytes, to: shard, &source.throttle, now: now)
+                return (verdict, verdict == .waits ? writes.nextTimer(source.throttle, now: now) : nil)
             }
         }
         node.runtime.timer(at: next) { [weak self] in self?.admitWrites(timer: next) }
@@ -55,7 +55,9 @@ package final class WaitingRequests: Sendable {
     func admitWrites(timer: Milliseconds? = nil) {
         let now = node.runtime.now
         let (turn, next) = writes.withLock { writes in
-            source.withLock { (writes.time(now, &$0.throttle, alarm: timer), writes.nextAlarm($0.throttle, now: now)) }
+            source.withLock {
+                (writes.advance(to: now, &$0.throttle, timer: timer), writes.nextTimer($0.throttle, now: now))
+            }
         }
         for write in turn.taken { write(true) }
         for write in turn.late { write(false) }

@@ -2,6 +2,7 @@ internal import Bytes
 package import Engines
 package import FlotillaSharding
 internal import Keyspace
+internal import Logging
 internal import RaftHost
 package import RaftLog
 internal import Synchronization
@@ -18,6 +19,21 @@ protocol BatchSink: Sendable {
     func discard()
 }
 
+struct ExportSender: Sendable {
+    var party: Party
+    var address: String
+    var terms: ExportTerms
+    /// It is on this host, and does not lead. The leader's export can serve all receivers instead.
+    var isSkippedIfDiskIsTight: Bool = false
+}
+
+extension SourceGroup {
+    /// For a receiver that shares no export.
+    func senders(of formats: [String]) -> [ExportSender] {
+        addresses.map { ExportSender(party: party, address: $0, terms: ExportTerms(formats: formats, receivers: 1)) }
+    }
+}
+
 /// The receiver of one transfer. It stores each batch while the next one arrives. One task uses it at a time.
 ///
 ///     open ─> read and store … ─> finish ─> close ─> verify
@@ -25,12 +41,11 @@ protocol BatchSink: Sendable {
 final class ExportFetch<Sink: BatchSink>: @unchecked Sendable {
     private let node: any TransferNode
     private let subject: ExportSubject
-    private let terms: ExportTerms
     private let isWanted: @Sendable () -> Bool
     private let makeSink: @Sendable (ExportOffer) async throws -> Sink
     let progress: TransferProgress
     /// The first one is the current sender.
-    private(set) var senders: [(party: Party, address: String)]
+    private(set) var senders: [ExportSender]
 
     private var reader: ExportReader?
     private var sink: Sink?
@@ -44,13 +59,12 @@ final class ExportFetch<Sink: BatchSink>: @unchecked Sendable {
 
     /// - Parameter isWanted: is polled, and ends the transfer by returning false.
     init(
-        _ subject: ExportSubject, from groups: [SourceGroup], terms: ExportTerms, on node: any TransferNode,
+        _ subject: ExportSubject, from senders: [ExportSender], on node: any TransferNode,
         isWanted: @escaping @Sendable () -> Bool = { true },
         into makeSink: @escaping @Sendable (ExportOffer) async throws -> Sink
     ) {
-        (self.node, self.subject, self.terms) = (node, subject, terms)
+        (self.node, self.subject, self.senders) = (node, subject, senders)
         (self.isWanted, self.makeSink, progress) = (isWanted, makeSink, TransferProgress(node.runtime))
-        senders = groups.flatMap { group in group.addresses.map { (group.party, $0) } }
     }
 
     private var space: TransferSpace { node.transferSpace }
@@ -62,16 +76,21 @@ final class ExportFetch<Sink: BatchSink>: @unchecked Sendable {
         if reader == nil, let reason = space.obstacle(to: subject) { throw lackOfSpace(reason) }
         let available = space.availableBytes
         var (failure, isBusy) = (String?.none, false)
-        while let (party, address) = senders.first {
-            do { return try await fetch(from: address, of: party) } catch let error as CancellationError {
+        while let sender = senders.first {
+            do { return try await fetch(from: sender) } catch let error as CancellationError {
                 throw error
+            } catch let error as ExportReader.Failure where error.code == .noSpace && sender.terms.takesFiles {
+                retryWithoutFiles(error.reason)
             } catch let error as ExportReader.Failure {
                 discard()
-                failure = failure ?? "group \(party.gid)'s node at \(address): \(error.reason)"
+                failure = failure ?? "group \(sender.party.gid)'s node at \(sender.address): \(error.reason)"
                 isBusy = isBusy || error.code == .busy
                 senders.removeFirst()
                 // A busy group has the data, and is worth waiting for.
-                if isBusy, senders.first?.party != party { break }
+                if isBusy, senders.first?.party != sender.party { break }
+            } catch EngineError.unsupported(let reason) where sender.terms.takesFiles {
+                // For example, the replicas' directories are on different file systems.
+                retryWithoutFiles(reason)
             } catch {
                 discard()
                 guard (error as? EngineError)?.isForWantOfRoom == true else { throw error }
@@ -81,6 +100,12 @@ final class ExportFetch<Sink: BatchSink>: @unchecked Sendable {
             }
         }
         throw TransferError(failure ?? "no node has the data", isBusy: isBusy)
+    }
+
+    private func retryWithoutFiles(_ reason: String) {
+        node.log.warning("continuing the transfer without shared files: \(reason)")
+        discard()
+        senders[0].terms.takesFiles = false
     }
 
     func discard() {
@@ -93,10 +118,11 @@ final class ExportFetch<Sink: BatchSink>: @unchecked Sendable {
         (pending, reservation) = (nil, nil)
     }
 
-    private func fetch(from address: String, of party: Party) async throws -> (ExportOffer, Sink) {
-        let reader = try reader ?? ExportReader(address, of: party, on: node, progress, isWanted: isWanted)
+    private func fetch(from sender: ExportSender) async throws -> (ExportOffer, Sink) {
+        let reader =
+            try reader ?? ExportReader(sender.address, of: sender.party, on: node, progress, isWanted: isWanted)
         self.reader = reader
-        if !reader.isOpen { try await reader.open(subject, terms) }
+        if !reader.isOpen { try await reader.open(subject, sender.terms) }
         while true {
             let sink = if let sink { sink } else { try await begin(reader) }
             self.sink = sink
@@ -137,7 +163,13 @@ final class ExportFetch<Sink: BatchSink>: @unchecked Sendable {
     private func reserve(_ estimate: UInt64, _ reader: ExportReader) async throws {
         func remainder(of total: UInt64) -> UInt64 { total - min(total, max(storedBytes, reusableBytes)) }
         reservation = nil
-        if !space.hasAmpleSpace(for: remainder(of: estimate)) { try await reader.confirm() }
+        if !space.hasAmpleSpace(for: remainder(of: estimate)) {
+            // The sender would now write its whole export to this disk.
+            if senders[0].isSkippedIfDiskIsTight, storedBytes == 0 {
+                throw ExportReader.Failure(reason: "its export and the copy may not both fit on this host's disk")
+            }
+            try await reader.confirm()
+        }
         let total = reader.offer.outline == nil ? reader.offer.size.bytes : estimate
         reservation = space.reserve(remainder(of: total))
         guard reservation == nil else { return }
@@ -155,7 +187,8 @@ final class ExportFetch<Sink: BatchSink>: @unchecked Sendable {
                 try await reserve(progress.current.totalBytes, reader)
             }
             guard reader.offer.header == header else { return }
-            (pending, storedBytes) = (nil, storedBytes + UInt64(batch.count))
+            let bytes = ExportBatch.dataBytes(batch)
+            (pending, storedBytes) = (nil, storedBytes + UInt64(bytes))
             guard storedBytes <= reusableBytes || space.canStore(batch.count) else {
                 throw EngineError.noSpace(place: "a transfer")
             }
@@ -166,7 +199,8 @@ final class ExportFetch<Sink: BatchSink>: @unchecked Sendable {
                 throw error
             }
             try await storing.value
-            if storedBytes > reusableBytes { reservation?.used(UInt64(batch.count)) }
+            if storedBytes > reusableBytes { reservation?.used(UInt64(bytes)) }
+            reader.recycle(batch)
         }
     }
 
@@ -180,10 +214,10 @@ final class ExportFetch<Sink: BatchSink>: @unchecked Sendable {
 extension TransferNode {
     /// Loads a Raft snapshot or a repair into unmapped families, which the caller maps or discards.
     package func fetchFamilies(
-        _ subject: ExportSubject, from senders: SourceGroup, isWanted: @escaping @Sendable () -> Bool = { true }
+        _ subject: ExportSubject, from source: SourceGroup, isWanted: @escaping @Sendable () -> Bool = { true }
     ) async throws -> (offer: ExportOffer, header: SnapshotHeader, families: [FamilyID]) {
-        let terms = ExportTerms(formats: engine.batchFormats, receivers: 1)
-        let fetch = ExportFetch(subject, from: [senders], terms: terms, on: self, isWanted: isWanted) { [self] offer in
+        let senders = source.senders(of: engine.batchFormats)
+        let fetch = ExportFetch(subject, from: senders, on: self, isWanted: isWanted) { [self] offer in
             let header = try SnapshotHeader(encoded: offer.header)
             guard header.families.count == offer.familyCount else {
                 throw EngineError.corruption(place: "snapshot header")
@@ -191,10 +225,10 @@ extension TransferNode {
             if case .snapshot = subject { try await prepare(for: ClusterVersion(of: header)) }
             return FamilyImport(format: offer.format, .rebuild, on: self)
         }
-        pacer.rebuild.withLock { $0 = fetch.progress }
+        throttle.rebuild.withLock { $0 = fetch.progress }
         defer {
             fetch.discard()
-            pacer.rebuild.withLock { if $0 === fetch.progress { $0 = nil } }
+            throttle.rebuild.withLock { if $0 === fetch.progress { $0 = nil } }
         }
         let (offer, copy) = try await fetch.run()
         return (offer, try SnapshotHeader(encoded: offer.header), copy.families)

@@ -21,6 +21,7 @@ final class ExportReader: @unchecked Sendable {
     private static let readTimeout: Milliseconds = 15_000
     /// A confirmation needs a scan of the whole export.
     private static let exportTimeout: Milliseconds = 600_000
+    private static let spareBytesMax: Int = 4 << 20
     private static let scannedBytesPerMillisecondMin: UInt64 = 4 << 10
 
     private let address: String
@@ -32,6 +33,10 @@ final class ExportReader: @unchecked Sendable {
     private var position: BatchID = .first
     /// The part of the next batch that has arrived.
     private var partial: [UInt8] = []
+    /// The memory of an earlier batch.
+    private var spare: [UInt8] = []
+    /// Of the last batch. The next call waits for them, so that a cancellation loses no batch.
+    private var unthrottledBytes: Int = 0
     private(set) var offer: ExportOffer = ExportOffer(id: 0, header: [])
 
     init(
@@ -69,31 +74,40 @@ final class ExportReader: @unchecked Sendable {
 
     /// Returns an empty batch at the end of each family, and `nil` after the last one.
     func next() async throws -> (id: BatchID, bytes: [UInt8])? {
+        if unthrottledBytes > 0 { try await node.throttle.wait(after: exchange(&unthrottledBytes, with: 0)) }
         let id = position
         guard id.family < offer.familyCount else { return nil }
         // Release 0.3.0 refuses a read after the last batch.
         let isAtEnd =
             offer.outline == nil && offer.format == ChunkFormat.portable
             && id.number == offer.manifests[id.family].files.count
-        let batch = isAtEnd ? [] : try await read(id)
+        var batch = isAtEnd ? [] : try await read(id)
+        if FileReference.isOne(batch), offer.format == ChunkFormat.portable { batch = try await takeChunk(batch) }
         position =
             batch.isEmpty
             ? BatchID(family: id.family + 1, number: 0) : BatchID(family: id.family, number: id.number + 1)
         if !batch.isEmpty { progress.add(batch) }
         if position.family == offer.familyCount { progress.finish() }
+        unthrottledBytes = ExportBatch.dataBytes(batch)
+        if !batch.isEmpty { await node.runtime.failpoint("batch-fetched") }
         return (id, batch)
     }
+
+    /// A later batch is read into the memory of this one.
+    func recycle(_ batch: consuming [UInt8]) { if batch.capacity <= Self.spareBytesMax { spare = batch } }
 
     func close() { if isOpen { node.runtime.spawn { [connection, offer] in await connection.close(offer.id) } } }
 
     private func read(_ id: BatchID) async throws -> [UInt8] {
+        if partial.isEmpty {
+            partial = exchange(&spare, with: [])
+            partial.removeAll(keepingCapacity: true)
+        }
         var (attempts, furthest) = (0, partial.count)
         while true {
             do {
                 try await request(timeout: Self.readTimeout) { [self] in
-                    try await connection.read(offer.id, id, offset: UInt64(partial.count)) {
-                        try await self.receive($0)
-                    }
+                    try await connection.read(offer.id, id, offset: UInt64(partial.count)) { try self.receive($0) }
                     // A cancelled response can look like a complete one.
                     try Task.checkCancellation()
                 }
@@ -107,14 +121,20 @@ final class ExportReader: @unchecked Sendable {
         }
     }
 
-    private func receive(_ piece: ArraySlice<UInt8>) async throws {
+    private func takeChunk(_ reference: [UInt8]) async throws -> [UInt8] {
+        try await node.runtime.offload { [node] in
+            let chunk = try node.files.takeChunk(reference)
+            guard ExportBatch.isIntact(chunk) else { throw EngineError.unsupported("a chunk file fails its checksum") }
+            return chunk
+        }
+    }
+
+    private func receive(_ piece: UnsafeRawBufferPointer) throws {
         guard partial.count + piece.count <= ExportBatch.bytesMax else { throw Failure(reason: "a batch is too large") }
         if partial.isEmpty { partial.reserveCapacity(9 * piece.count) }
         partial += piece
         progress.setPartial(partial.count)
         activeAt.store(node.runtime.now, ordering: .relaxed)
-        await node.runtime.failpoint("piece-fetched")
-        try await node.pacer.carry(piece.count)
     }
 
     private func pause(after failure: Failure, _ attempts: inout Int) async throws {

@@ -42,10 +42,10 @@ final class FamilyImport: BatchSink, @unchecked Sendable {
     var families: [FamilyID] { state.withLock(\.families) }
     /// One for each family, after `verify`.
     var hashes: [ShardHashes] { state.withLock(\.hashes) }
-    private var priority: MovePriority { purpose == .rebuild ? .low : node.pacer.pace.priority }
+    private var priority: MovePriority { purpose == .rebuild ? .low : node.throttle.current.priority }
 
     func add(_ batch: [UInt8], _ id: BatchID) async throws {
-        if purpose == .servingShard { try await node.pacer.yieldToClients() }
+        if purpose == .servingShard { try await node.throttle.yieldToClients() }
         try await node.runtime.offload(at: priority) { [self] in
             if importer == nil {
                 let family = try node.families.take()
@@ -84,14 +84,14 @@ final class FamilyImport: BatchSink, @unchecked Sendable {
 
     private func readBack() async throws {
         while try await state.wait({ exchange(&$0.hasNewRows, with: false) ? true : $0.isAtEnd ? false : nil }) {
-            try await node.runtime.offload(at: priority) { try self.hashNewRows() }
+            try await hashNewRows()
         }
     }
 
-    private func hashNewRows() throws {
+    private func hashNewRows() async throws {
         while case let seen = state.withLock({ $0 }), let family = seen.families.dropFirst(seen.hashes.count).first {
             var current = scan.take() ?? ShardScan(family)
-            try node.pacer.advance(&current, in: node.engine, hasTime: purpose == .servingShard)
+            try await node.throttle.advance(&current, in: node.engine, at: priority, yields: purpose == .servingShard)
             guard seen.hashes.count < seen.loadedCount else { return scan = current }
             state.withLock { $0.hashes.append(current.hashes) }
         }

@@ -29,7 +29,7 @@ final class TransferProgress: Sendable {
     func add(_ batch: [UInt8]) {
         state.withLock {
             $0.rows += UInt64(ExportBatch.rowCount(batch))
-            ($0.bytes, $0.partialBytes) = ($0.bytes + UInt64(batch.count), 0)
+            ($0.bytes, $0.partialBytes) = ($0.bytes + UInt64(ExportBatch.dataBytes(batch)), 0)
         }
     }
 

@@ -1,3 +1,4 @@
+internal import Engines
 package import RaftLog
 
 /// An export's batches in memory. It decides whether the sender waits for its receivers, or spills batches to files.
@@ -36,7 +37,7 @@ package struct BatchWindow: Sendable {
     }
 
     package var receiverCount: Int { positions.count }
-    package var isFull: Bool { batches.reduce(0) { $0 + $1.bytes.count } >= bytesMax }
+    package var isFull: Bool { batches.reduce(0) { $0 + ExportBatch.dataBytes($1.bytes) } >= bytesMax }
     package subscript(id: BatchID) -> [UInt8]? { batches.first { $0.id == id }?.bytes }
 
     package mutating func join(_ receiver: UInt64) {
@@ -57,7 +58,7 @@ package struct BatchWindow: Sendable {
     package mutating func append(_ id: BatchID, _ bytes: [UInt8], isSnapshotCheap: Bool) {
         batches.append((id, bytes))
         guard !exchange(&delaysReceiver, with: false), isSnapshotCheap, budget > 0 else { return }
-        budget = min(Self.budgetMax, budget + Milliseconds(bytes.count / Self.bytesPerMillisecondMin))
+        budget = min(Self.budgetMax, budget + Milliseconds(ExportBatch.dataBytes(bytes) / Self.bytesPerMillisecondMin))
     }
 
     package mutating func didSpill() { batches.removeFirst() }

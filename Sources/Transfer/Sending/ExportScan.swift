@@ -6,8 +6,8 @@ package struct ExportSource: Sendable {
     var snapshot: any ReadSnapshot
     var families: [FamilyID]
     var header: [UInt8]
-    /// Runs after each batch, with its CPU time. It may block.
-    var didProduce: @Sendable (Duration) throws -> Void = { _ in }
+    /// Runs after each batch. It may block.
+    var didProduce: @Sendable () throws -> Void = {}
     /// Runs after the last batch, while the snapshot is open.
     var didFinish: @Sendable ([FamilyManifest]) throws -> Void = { _ in }
 
@@ -20,14 +20,15 @@ package struct ExportSource: Sendable {
 final class ExportScan: @unchecked Sendable {
     let source: ExportSource
     let format: String
+    private let batchBytes: Int
     private let node: any TransferNode
     private var exporter: FamilyExporter?
     private var position: BatchID = .first
     private var startKeys: [BatchID: [UInt8]] = [:]
     private(set) var manifests: [FamilyManifest] = []
 
-    init(_ source: ExportSource, format: String, on node: any TransferNode) {
-        (self.source, self.format, self.node) = (source, format, node)
+    init(_ source: ExportSource, format: String, batchBytes: Int, on node: any TransferNode) {
+        (self.source, self.format, self.batchBytes, self.node) = (source, format, batchBytes, node)
     }
 
     /// Returns `nil` after the last batch of the last family.
@@ -59,7 +60,7 @@ final class ExportScan: @unchecked Sendable {
     }
 
     private func makeExporter(_ family: Int, from key: [UInt8]) throws -> FamilyExporter {
-        let encoder = try node.engine.encoder(format: format, batchBytes: node.settings.batchBytes)
+        let encoder = try node.engine.encoder(format: format, batchBytes: batchBytes)
         return try FamilyExporter(source.families[family], in: source.snapshot, from: key, encoder)
     }
 }

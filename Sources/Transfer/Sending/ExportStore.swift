@@ -75,10 +75,12 @@ package final class ExportStore: Sendable {
         retryAfterMilliseconds: 500)
 
     private let runtime: any Runtime
-    private let pacer: TransferPacer
+    private let throttle: NodeThrottle
     private let state: Monitor<State> = Monitor(State())
 
-    package init(_ runtime: any Runtime, _ pacer: TransferPacer) { (self.runtime, self.pacer) = (runtime, pacer) }
+    package init(_ runtime: any Runtime, _ throttle: NodeThrottle) {
+        (self.runtime, self.throttle) = (runtime, throttle)
+    }
 
     /// Without the kept exports.
     package var count: Int { state.withLock { $0.entries.count { $0.kind != .kept } } }
@@ -133,19 +135,22 @@ package final class ExportStore: Sendable {
     ///
     /// - Parameter length: 0 for the rest of the batch.
     package func read(
-        _ id: UInt64, _ batch: BatchID, offset: UInt64, length: UInt64, send: (ArraySlice<UInt8>) async throws -> Void
+        _ id: UInt64, _ batch: BatchID, offset: UInt64, length: UInt64, send: (ArraySlice<UInt8>) throws -> Void
     ) async throws {
         try await serving(id) {
             guard let receiver = state.withLock({ $0.receivers[id] }), !receiver.isSuperseded,
                 let export = receiver.export
             else { throw ExportStream.missing }
-            if receiver.copiesServingShard { try await pacer.yieldToClients() }
-            var rest = try await export.batch(batch, for: id).dropFirst(Int(clamping: offset))
+            if receiver.copiesServingShard { try await throttle.yieldToClients() }
+            let bytes = try await export.batch(batch, for: id)
+            var rest = bytes.dropFirst(Int(clamping: offset))
             if length > 0 { rest = rest.prefix(Int(clamping: length)) }
+            // A reference is one piece, and counts as its batch.
+            let referredBytes = max(0, ExportBatch.dataBytes(bytes) - bytes.count)
             while case let piece = rest.prefix(Self.pieceBytes), !piece.isEmpty {
-                try await send(piece)
+                try send(piece)
                 rest = rest.dropFirst(piece.count)
-                try await pacer.carry(piece.count, receivers: export.receiverCount)
+                try await throttle.wait(after: piece.count + referredBytes, receivers: export.receiverCount)
             }
         }
     }

@@ -12,6 +12,8 @@ internal import Synchronization
 ///     scan ─> memory ─┬─> discarded, once every receiver has the batch
 ///                     ├─> a file, for a slow receiver
 ///                     └─> scanned again on request, if the disk has no space ("pinned")
+///
+/// For a sole receiver on this host, each batch goes to a file at once, and a `FileReference` takes its place.
 final class ExportStream: Sendable {
     static let missing: KvError = KvError(
         .notFound, "no such export or file; the export has expired, or was closed because the node needs disk space")
@@ -22,6 +24,9 @@ final class ExportStream: Sendable {
         var window: BatchWindow
         /// The formats that all receivers support. Only one is left once the scan has started.
         var formats: [String]
+        var sendsFiles: Bool = false
+        /// The references that have left the window unread.
+        var references: [BatchID: [UInt8]] = [:]
         var offer: ExportOffer?
         /// The batches of each family so far.
         var counts: [Int] = []
@@ -57,7 +62,7 @@ final class ExportStream: Sendable {
     var allowance: StreamAllowance? { state.withLock { $0.failure == nil ? $0.allowance : nil } }
     var receiverCount: Int { state.withLock { $0.window.receiverCount } }
     var memoryBytes: Int { state.withLock { $0.window.bytesMax } }
-    private var priority: MovePriority { kind.isMigration ? node.pacer.pace.priority : .low }
+    private var priority: MovePriority { kind.isMigration ? node.throttle.current.priority : .low }
 
     var diskWouldFill: KvError {
         KvError(
@@ -71,7 +76,9 @@ final class ExportStream: Sendable {
         state.update { state in
             let common = state.formats.filter { $0 == ChunkFormat.portable || ticket.terms.formats.contains($0) }
             guard state.failure == nil, state.window.isJoinable, !common.isEmpty else { return false }
+            if state.sendsFiles, state.offer != nil { return false }
             state.formats = common
+            state.sendsFiles = state.offer == nil && state.window.receiverCount == 0 && ticket.terms.takesFiles
             state.window.join(ticket.id)
             return true
         }
@@ -95,7 +102,9 @@ final class ExportStream: Sendable {
         state.update { $0.window.request(id, by: receiver) }
         let (cached, directory) = try await state.wait { state -> ([UInt8]?, String?)? in
             guard state.failure == nil, id.family < state.offer?.familyCount ?? 0 else { throw Self.missing }
-            if id.number < state.counts.dropFirst(id.family).first ?? 0 { return (state.window[id], state.directory) }
+            if id.number < state.counts.dropFirst(id.family).first ?? 0 {
+                return (state.window[id] ?? state.references[id], state.directory)
+            }
             return state.isComplete || id.family < state.counts.count - 1 ? ([], nil) : nil
         }
         if let cached { return cached }
@@ -122,10 +131,12 @@ final class ExportStream: Sendable {
     func run(_ open: @escaping @Sendable () throws -> ExportSource) async throws -> ExportOffer {
         do {
             let (source, offer) = try await node.runtime.offload { try self.begin(open) }
+            let sendsTables = state.withLock(\.sendsFiles) && offer.format != ChunkFormat.portable
+            let tables = sendsTables ? TableFiles(in: try await node.runtime.offload { try self.directory() }) : nil
             let cheapUntil = (node.replica?.status.applied ?? 0) + Self.cheapEntriesMax
             while true {
                 let manifests = try await node.runtime.offload(at: priority) {
-                    try self.produce(source, ofAbout: offer.size.bytes, cheapUntil: cheapUntil)
+                    try self.produce(source, tables, ofAbout: offer.size.bytes, cheapUntil: cheapUntil)
                 }
                 if let manifests {
                     let complete = ExportOffer(id: 0, header: offer.header, manifests: manifests)
@@ -144,26 +155,31 @@ final class ExportStream: Sendable {
     private func begin(_ open: () throws -> ExportSource) throws -> (ExportSource, ExportOffer) {
         let source = try node.noticingDamage(open)
         let estimate = FamilyStatistics(sum: source.families.compactMap { try? node.engine.statistics(of: $0) })
-        // Only portable chunks can be scanned again, so native batches need space for files from the start.
-        let isNative = state.withLock { $0.formats[0] != ChunkFormat.portable }
-        let reservation = isNative ? node.transferSpace.reserveWithMargin(estimate.bytes) : nil
+        // A receiver on this host needs as much space again. Without it, the export stays open to other receivers.
+        if !node.transferSpace.hasAmpleSpace(for: estimate.bytes) { state.withLock { $0.sendsFiles = false } }
+        // Only portable chunks can be scanned again, so other batches need space for files from the start.
+        let needsFiles = state.withLock { $0.formats[0] != ChunkFormat.portable || $0.sendsFiles }
+        let reservation = needsFiles ? node.transferSpace.reserveWithMargin(estimate.bytes) : nil
         let offer = state.update { state in
             (state.formats, state.reservation) = (
                 [reservation == nil ? ChunkFormat.portable : state.formats[0]], reservation
             )
+            if reservation == nil { state.sendsFiles = false }
             let offer = ExportOffer(
                 id: 0, header: source.header,
                 outline: .init(format: state.formats[0], familyCount: source.families.count, estimate: estimate))
             state.offer = offer
             return offer
         }
-        let started = ExportScan(source, format: offer.format, on: node)
+        let batchBytes = min(node.settings.batchBytes, kind == .backup ? ExportBatch.targetBytes : .max)
+        let started = ExportScan(source, format: offer.format, batchBytes: batchBytes, on: node)
         scan.withLock { $0 = started }
         return (source, offer)
     }
 
     /// Returns the manifests at the end, or `nil` if it must wait for the receivers. It blocks.
-    private func produce(_ source: ExportSource, ofAbout bytes: UInt64, cheapUntil: LogIndex) throws
+    private func produce(_ source: ExportSource, _ tables: TableFiles?, ofAbout bytes: UInt64, cheapUntil: LogIndex)
+        throws
         -> [FamilyManifest]?
     {
         while true {
@@ -177,19 +193,19 @@ final class ExportStream: Sendable {
                 { try pin() }
                 state.withLock { $0.window.didSpill() }
             case .produce:
-                let start = SliceRest.threadTime
                 guard let (id, batch) = try withScan({ try $0.next() }) else {
                     defer { if allowance == nil { releaseSnapshot() } }
                     return try withScan(\.manifests)
                 }
+                let sent = try state.withLock(\.sendsFiles) ? handOver(id, batch, tables, of: bytes) : batch
                 let isCheap =
                     node.engine.capabilities.snapshotsMayLinger || node.replica?.status.applied ?? 0 < cheapUntil
                 state.update { state in
                     state.counts += repeatElement(0, count: id.family + 1 - state.counts.count)
                     state.counts[id.family] += 1
-                    state.window.append(id, batch, isSnapshotCheap: isCheap)
+                    state.window.append(id, sent, isSnapshotCheap: isCheap)
                 }
-                try source.didProduce(SliceRest.threadTime - start)
+                try source.didProduce()
             }
         }
     }
@@ -226,16 +242,34 @@ final class ExportStream: Sendable {
         }
     }
 
-    private func spill(_ id: BatchID, _ batch: [UInt8], of bytes: UInt64) throws {
+    private func directory() throws -> String {
         let directory = try state.withLock(\.directory) ?? node.files.directories.make("out")
         state.withLock { $0.directory = directory }
-        let needsSync = bytes <= pacedBytesMax && (bytes > passingBytesMax || node.pacer.pace.isShared)
-        try node.files.write(batch, to: id.path(in: directory), sync: needsSync)
+        return directory
+    }
+
+    /// Writes the batch to a file, and returns its reference.
+    private func handOver(_ id: BatchID, _ batch: [UInt8], _ tables: TableFiles?, of bytes: UInt64) throws -> [UInt8] {
+        defer { state.withLock(\.reservation)?.used(UInt64(batch.count)) }
+        if let tables { return FileReference.make(for: batch, in: try tables.append(batch)) }
+        // A receiver that keeps up deletes the chunk before it reaches the disk.
+        let (path, isBehind) = (id.path(in: try directory()) + ".chunk", state.withLock { !$0.references.isEmpty })
+        try node.files.write(batch, to: path, sync: isBehind && needsSync(bytes))
+        return FileReference.make(for: batch, in: path)
+    }
+
+    private func spill(_ id: BatchID, _ batch: [UInt8], of bytes: UInt64) throws {
+        if FileReference.isOne(batch) { return state.withLock { $0.references[id] = batch } }
+        try node.files.write(batch, to: id.path(in: directory()), sync: needsSync(bytes))
         state.withLock(\.reservation)?.used(UInt64(batch.count))
     }
 
+    private func needsSync(_ exportBytes: UInt64) -> Bool {
+        exportBytes <= pacedBytesMax && (exportBytes > passingBytesMax || node.throttle.current.isShared)
+    }
+
     private func pin() throws {
-        guard state.withLock(\.formats) == [ChunkFormat.portable] else { throw diskWouldFill }
+        guard state.withLock({ $0.formats == [ChunkFormat.portable] && !$0.sendsFiles }) else { throw diskWouldFill }
         node.log.info("exporting without files, because they do not fit on the disk")
         if let directory = state.withLock({ $0.directory.take() }) { node.files.directories.remove(directory) }
         node.exports.removeKept()

@@ -71,6 +71,8 @@ struct ServeArguments: ParsableArguments {
     @Option(help: .hidden) var memberId: [UInt64] = []
     @Option(help: .hidden) var forkPoint: [ForkPoint] = []
     @Option(help: .hidden) var memoryShare: Int?
+    @Option(help: .hidden) var onHost: String = ""
+    @Option(help: .hidden) var inZone: String = ""
 
     var addresses: [String] { commaList(cluster) }
 
@@ -119,7 +121,7 @@ struct ServeArguments: ParsableArguments {
         (options.joiningAddress, options.memberIDs, options.memoryShareMebibytes) = (
             joiningAddress, memberId, memoryShare
         )
-        options.forkPoints = forkPoint
+        (options.forkPoints, options.hostID, options.zone) = (forkPoint, onHost, inZone)
         if managed, !options.isController { options.diskShares = nodesPerHost }
         try sizing.apply(to: &options, nodesPerHost: nodesPerHost)
         sizing.warnIfCacheExceedsMemory(nodesPerHost: managed ? 1 : nodesPerHost)

@@ -179,68 +179,110 @@ public nonisolated struct Flotilla_V1_Party: Sendable {
   public init() {}
 }
 
-public nonisolated struct Flotilla_V1_OpenExportRequest: Sendable {
+public nonisolated struct Flotilla_V1_OpenExportRequest: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  public var clusterID: Data = Data()
+  public var clusterID: Data {
+    get {_storage._clusterID}
+    set {_uniqueStorage()._clusterID = newValue}
+  }
 
   /// The group that is asked.
-  public var gid: UInt64 = 0
+  public var gid: UInt64 {
+    get {_storage._gid}
+    set {_uniqueStorage()._gid = newValue}
+  }
 
   /// Its identity, where the asker's map has one.
-  public var identity: Data = Data()
+  public var identity: Data {
+    get {_storage._identity}
+    set {_uniqueStorage()._identity = newValue}
+  }
 
-  public var what: Flotilla_V1_OpenExportRequest.OneOf_What? = nil
+  public var what: OneOf_What? {
+    get {return _storage._what}
+    set {_uniqueStorage()._what = newValue}
+  }
 
   /// The whole group, for the member of this incarnation.
   public var snapshotFor: Data {
     get {
-      if case .snapshotFor(let v)? = what {return v}
+      if case .snapshotFor(let v)? = _storage._what {return v}
       return Data()
     }
-    set {what = .snapshotFor(newValue)}
+    set {_uniqueStorage()._what = .snapshotFor(newValue)}
   }
 
   /// One shard that is on the move under this epoch.
   public var shard: Flotilla_V1_ShardEpoch {
     get {
-      if case .shard(let v)? = what {return v}
+      if case .shard(let v)? = _storage._what {return v}
       return Flotilla_V1_ShardEpoch()
     }
-    set {what = .shard(newValue)}
+    set {_uniqueStorage()._what = .shard(newValue)}
   }
 
   /// The whole group, for a tool that is no member. Always in portable chunks.
   public var copy: Flotilla_V1_GroupCopy {
     get {
-      if case .copy(let v)? = what {return v}
+      if case .copy(let v)? = _storage._what {return v}
       return Flotilla_V1_GroupCopy()
     }
-    set {what = .copy(newValue)}
+    set {_uniqueStorage()._what = .copy(newValue)}
   }
 
   /// One scope as of a checkpoint entry, for a member that replaces its copy.
   public var repair: Flotilla_V1_RepairCopy {
     get {
-      if case .repair(let v)? = what {return v}
+      if case .repair(let v)? = _storage._what {return v}
       return Flotilla_V1_RepairCopy()
     }
-    set {what = .repair(newValue)}
+    set {_uniqueStorage()._what = .repair(newValue)}
   }
 
   /// Forms in which the receiver takes families (docs/reference/formats.md, "Exported families").
-  public var formats: [String] = []
+  public var formats: [String] {
+    get {_storage._formats}
+    set {_uniqueStorage()._formats = newValue}
+  }
 
   /// With shard: as it is frozen. Otherwise an earlier export will do, and the asker follows the changes since.
-  public var whole: Bool = false
+  public var whole: Bool {
+    get {_storage._whole}
+    set {_uniqueStorage()._whole = newValue}
+  }
 
   /// The newest cluster version that the receiver's build supports; 0 means 2.
-  public var newestVersion: UInt32 = 0
+  public var newestVersion: UInt32 {
+    get {_storage._newestVersion}
+    set {_uniqueStorage()._newestVersion = newValue}
+  }
 
   /// The number of receivers that will share the export. With 0, or before release 0.4.0, the response is that of FinishExport.
-  public var receivers: UInt32 = 0
+  public var receivers: UInt32 {
+    get {_storage._receivers}
+    set {_uniqueStorage()._receivers = newValue}
+  }
+
+  /// With shard: the sender refuses unless it applies this index soon.
+  public var indexMin: UInt64 {
+    get {_storage._indexMin}
+    set {_uniqueStorage()._indexMin = newValue}
+  }
+
+  /// With shard: the other members of the sender's group that export it. They need no separate scan for their hash.
+  public var otherSenders: [UInt64] {
+    get {_storage._otherSenders}
+    set {_uniqueStorage()._otherSenders = newValue}
+  }
+
+  /// The receiver is on the sender's host, and takes batches as files.
+  public var takesFiles: Bool {
+    get {_storage._takesFiles}
+    set {_uniqueStorage()._takesFiles = newValue}
+  }
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -257,6 +299,8 @@ public nonisolated struct Flotilla_V1_OpenExportRequest: Sendable {
   }
 
   public init() {}
+
+  fileprivate var _storage = _StorageClass.defaultInstance
 }
 
 public nonisolated struct Flotilla_V1_RepairCopy: Sendable {
@@ -638,6 +682,17 @@ public nonisolated struct Flotilla_V1_IdentifyResponse: @unchecked Sendable {
   public var hasSpace: Bool {_storage._space != nil}
   /// Clears the value of `space`. Subsequent reads from it will return its default value.
   public mutating func clearSpace() {_uniqueStorage()._space = nil}
+
+  /// Of a managed replica: its host's ID and zone. Empty before release 0.5.0.
+  public var host: String {
+    get {_storage._host}
+    set {_uniqueStorage()._host = newValue}
+  }
+
+  public var zone: String {
+    get {_storage._zone}
+    set {_uniqueStorage()._zone = newValue}
+  }
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1364,128 +1419,199 @@ nonisolated extension Flotilla_V1_Party: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension Flotilla_V1_OpenExportRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".OpenExportRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{1}gid\0\u{3}snapshot_for\0\u{1}shard\0\u{1}formats\0\u{1}copy\0\u{1}identity\0\u{1}whole\0\u{3}newest_version\0\u{1}receivers\0\u{2}\u{1e}repair\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{1}gid\0\u{3}snapshot_for\0\u{1}shard\0\u{1}formats\0\u{1}copy\0\u{1}identity\0\u{1}whole\0\u{3}newest_version\0\u{1}receivers\0\u{3}index_min\0\u{3}other_senders\0\u{3}takes_files\0\u{2}\u{1b}repair\0")
+
+  fileprivate class _StorageClass {
+    var _clusterID: Data = Data()
+    var _gid: UInt64 = 0
+    var _identity: Data = Data()
+    var _what: Flotilla_V1_OpenExportRequest.OneOf_What?
+    var _formats: [String] = []
+    var _whole: Bool = false
+    var _newestVersion: UInt32 = 0
+    var _receivers: UInt32 = 0
+    var _indexMin: UInt64 = 0
+    var _otherSenders: [UInt64] = []
+    var _takesFiles: Bool = false
+
+      // This property is used as the initial default value for new instances of the type.
+      // The type itself is protecting the reference to its storage via CoW semantics.
+      // This will force a copy to be made of this reference when the first mutation occurs;
+      // hence, it is safe to mark this as `nonisolated(unsafe)`.
+      static nonisolated(unsafe) let defaultInstance = _StorageClass()
+
+    private init() {}
+
+    init(copying source: _StorageClass) {
+      _clusterID = source._clusterID
+      _gid = source._gid
+      _identity = source._identity
+      _what = source._what
+      _formats = source._formats
+      _whole = source._whole
+      _newestVersion = source._newestVersion
+      _receivers = source._receivers
+      _indexMin = source._indexMin
+      _otherSenders = source._otherSenders
+      _takesFiles = source._takesFiles
+    }
+  }
+
+  fileprivate mutating func _uniqueStorage() -> _StorageClass {
+    if !isKnownUniquelyReferenced(&_storage) {
+      _storage = _StorageClass(copying: _storage)
+    }
+    return _storage
+  }
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    while let fieldNumber = try decoder.nextFieldNumber() {
-      // The use of inline closures is to circumvent an issue where the compiler
-      // allocates stack space for every case branch when no optimizations are
-      // enabled. https://github.com/apple/swift-protobuf/issues/1034
-      switch fieldNumber {
-      case 1: try { try decoder.decodeSingularBytesField(value: &self.clusterID) }()
-      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.gid) }()
-      case 3: try {
-        var v: Data?
-        try decoder.decodeSingularBytesField(value: &v)
-        if let v = v {
-          if self.what != nil {try decoder.handleConflictingOneOf()}
-          self.what = .snapshotFor(v)
+    _ = _uniqueStorage()
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      while let fieldNumber = try decoder.nextFieldNumber() {
+        // The use of inline closures is to circumvent an issue where the compiler
+        // allocates stack space for every case branch when no optimizations are
+        // enabled. https://github.com/apple/swift-protobuf/issues/1034
+        switch fieldNumber {
+        case 1: try { try decoder.decodeSingularBytesField(value: &_storage._clusterID) }()
+        case 2: try { try decoder.decodeSingularUInt64Field(value: &_storage._gid) }()
+        case 3: try {
+          var v: Data?
+          try decoder.decodeSingularBytesField(value: &v)
+          if let v = v {
+            if _storage._what != nil {try decoder.handleConflictingOneOf()}
+            _storage._what = .snapshotFor(v)
+          }
+        }()
+        case 4: try {
+          var v: Flotilla_V1_ShardEpoch?
+          var hadOneofValue = false
+          if let current = _storage._what {
+            hadOneofValue = true
+            if case .shard(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._what = .shard(v)
+          }
+        }()
+        case 5: try { try decoder.decodeRepeatedStringField(value: &_storage._formats) }()
+        case 6: try {
+          var v: Flotilla_V1_GroupCopy?
+          var hadOneofValue = false
+          if let current = _storage._what {
+            hadOneofValue = true
+            if case .copy(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._what = .copy(v)
+          }
+        }()
+        case 7: try { try decoder.decodeSingularBytesField(value: &_storage._identity) }()
+        case 8: try { try decoder.decodeSingularBoolField(value: &_storage._whole) }()
+        case 9: try { try decoder.decodeSingularUInt32Field(value: &_storage._newestVersion) }()
+        case 10: try { try decoder.decodeSingularUInt32Field(value: &_storage._receivers) }()
+        case 11: try { try decoder.decodeSingularUInt64Field(value: &_storage._indexMin) }()
+        case 12: try { try decoder.decodeRepeatedUInt64Field(value: &_storage._otherSenders) }()
+        case 13: try { try decoder.decodeSingularBoolField(value: &_storage._takesFiles) }()
+        case 40: try {
+          var v: Flotilla_V1_RepairCopy?
+          var hadOneofValue = false
+          if let current = _storage._what {
+            hadOneofValue = true
+            if case .repair(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._what = .repair(v)
+          }
+        }()
+        default: break
         }
-      }()
-      case 4: try {
-        var v: Flotilla_V1_ShardEpoch?
-        var hadOneofValue = false
-        if let current = self.what {
-          hadOneofValue = true
-          if case .shard(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.what = .shard(v)
-        }
-      }()
-      case 5: try { try decoder.decodeRepeatedStringField(value: &self.formats) }()
-      case 6: try {
-        var v: Flotilla_V1_GroupCopy?
-        var hadOneofValue = false
-        if let current = self.what {
-          hadOneofValue = true
-          if case .copy(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.what = .copy(v)
-        }
-      }()
-      case 7: try { try decoder.decodeSingularBytesField(value: &self.identity) }()
-      case 8: try { try decoder.decodeSingularBoolField(value: &self.whole) }()
-      case 9: try { try decoder.decodeSingularUInt32Field(value: &self.newestVersion) }()
-      case 10: try { try decoder.decodeSingularUInt32Field(value: &self.receivers) }()
-      case 40: try {
-        var v: Flotilla_V1_RepairCopy?
-        var hadOneofValue = false
-        if let current = self.what {
-          hadOneofValue = true
-          if case .repair(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.what = .repair(v)
-        }
-      }()
-      default: break
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    // The use of inline closures is to circumvent an issue where the compiler
-    // allocates stack space for every if/case branch local when no optimizations
-    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
-    // https://github.com/apple/swift-protobuf/issues/1182
-    if !self.clusterID.isEmpty {
-      try visitor.visitSingularBytesField(value: self.clusterID, fieldNumber: 1)
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every if/case branch local when no optimizations
+      // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+      // https://github.com/apple/swift-protobuf/issues/1182
+      if !_storage._clusterID.isEmpty {
+        try visitor.visitSingularBytesField(value: _storage._clusterID, fieldNumber: 1)
+      }
+      if _storage._gid != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._gid, fieldNumber: 2)
+      }
+      switch _storage._what {
+      case .snapshotFor?: try {
+        guard case .snapshotFor(let v)? = _storage._what else { preconditionFailure() }
+        try visitor.visitSingularBytesField(value: v, fieldNumber: 3)
+      }()
+      case .shard?: try {
+        guard case .shard(let v)? = _storage._what else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
+      }()
+      default: break
+      }
+      if !_storage._formats.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._formats, fieldNumber: 5)
+      }
+      try { if case .copy(let v)? = _storage._what {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 6)
+      } }()
+      if !_storage._identity.isEmpty {
+        try visitor.visitSingularBytesField(value: _storage._identity, fieldNumber: 7)
+      }
+      if _storage._whole != false {
+        try visitor.visitSingularBoolField(value: _storage._whole, fieldNumber: 8)
+      }
+      if _storage._newestVersion != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._newestVersion, fieldNumber: 9)
+      }
+      if _storage._receivers != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._receivers, fieldNumber: 10)
+      }
+      if _storage._indexMin != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._indexMin, fieldNumber: 11)
+      }
+      if !_storage._otherSenders.isEmpty {
+        try visitor.visitPackedUInt64Field(value: _storage._otherSenders, fieldNumber: 12)
+      }
+      if _storage._takesFiles != false {
+        try visitor.visitSingularBoolField(value: _storage._takesFiles, fieldNumber: 13)
+      }
+      try { if case .repair(let v)? = _storage._what {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 40)
+      } }()
     }
-    if self.gid != 0 {
-      try visitor.visitSingularUInt64Field(value: self.gid, fieldNumber: 2)
-    }
-    switch self.what {
-    case .snapshotFor?: try {
-      guard case .snapshotFor(let v)? = self.what else { preconditionFailure() }
-      try visitor.visitSingularBytesField(value: v, fieldNumber: 3)
-    }()
-    case .shard?: try {
-      guard case .shard(let v)? = self.what else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
-    }()
-    default: break
-    }
-    if !self.formats.isEmpty {
-      try visitor.visitRepeatedStringField(value: self.formats, fieldNumber: 5)
-    }
-    try { if case .copy(let v)? = self.what {
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 6)
-    } }()
-    if !self.identity.isEmpty {
-      try visitor.visitSingularBytesField(value: self.identity, fieldNumber: 7)
-    }
-    if self.whole != false {
-      try visitor.visitSingularBoolField(value: self.whole, fieldNumber: 8)
-    }
-    if self.newestVersion != 0 {
-      try visitor.visitSingularUInt32Field(value: self.newestVersion, fieldNumber: 9)
-    }
-    if self.receivers != 0 {
-      try visitor.visitSingularUInt32Field(value: self.receivers, fieldNumber: 10)
-    }
-    try { if case .repair(let v)? = self.what {
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 40)
-    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Flotilla_V1_OpenExportRequest, rhs: Flotilla_V1_OpenExportRequest) -> Bool {
-    if lhs.clusterID != rhs.clusterID {return false}
-    if lhs.gid != rhs.gid {return false}
-    if lhs.identity != rhs.identity {return false}
-    if lhs.what != rhs.what {return false}
-    if lhs.formats != rhs.formats {return false}
-    if lhs.whole != rhs.whole {return false}
-    if lhs.newestVersion != rhs.newestVersion {return false}
-    if lhs.receivers != rhs.receivers {return false}
+    if lhs._storage !== rhs._storage {
+      let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
+        let _storage = _args.0
+        let rhs_storage = _args.1
+        if _storage._clusterID != rhs_storage._clusterID {return false}
+        if _storage._gid != rhs_storage._gid {return false}
+        if _storage._identity != rhs_storage._identity {return false}
+        if _storage._what != rhs_storage._what {return false}
+        if _storage._formats != rhs_storage._formats {return false}
+        if _storage._whole != rhs_storage._whole {return false}
+        if _storage._newestVersion != rhs_storage._newestVersion {return false}
+        if _storage._receivers != rhs_storage._receivers {return false}
+        if _storage._indexMin != rhs_storage._indexMin {return false}
+        if _storage._otherSenders != rhs_storage._otherSenders {return false}
+        if _storage._takesFiles != rhs_storage._takesFiles {return false}
+        return true
+      }
+      if !storagesAreEqual {return false}
+    }
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -2019,7 +2145,7 @@ nonisolated extension Flotilla_V1_IdentifyRequest: SwiftProtobuf.Message, SwiftP
 
 nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".IdentifyResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}incarnation\0\u{1}bootstrap\0\u{1}cluster\0\u{3}cluster_id\0\u{1}identity\0\u{3}short_of_space\0\u{3}blocked_at\0\u{3}was_member\0\u{1}formats\0\u{3}newest_version\0\u{3}declines_leadership\0\u{1}space\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}incarnation\0\u{1}bootstrap\0\u{1}cluster\0\u{3}cluster_id\0\u{1}identity\0\u{3}short_of_space\0\u{3}blocked_at\0\u{3}was_member\0\u{1}formats\0\u{3}newest_version\0\u{3}declines_leadership\0\u{1}space\0\u{1}host\0\u{1}zone\0")
 
   fileprivate class _StorageClass {
     var _id: UInt64 = 0
@@ -2035,6 +2161,8 @@ nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, Swift
     var _newestVersion: UInt32 = 0
     var _declinesLeadership: Bool = false
     var _space: Flotilla_V1_SpaceReport? = nil
+    var _host: String = String()
+    var _zone: String = String()
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -2058,6 +2186,8 @@ nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, Swift
       _newestVersion = source._newestVersion
       _declinesLeadership = source._declinesLeadership
       _space = source._space
+      _host = source._host
+      _zone = source._zone
     }
   }
 
@@ -2089,6 +2219,8 @@ nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, Swift
         case 11: try { try decoder.decodeSingularUInt32Field(value: &_storage._newestVersion) }()
         case 12: try { try decoder.decodeSingularBoolField(value: &_storage._declinesLeadership) }()
         case 13: try { try decoder.decodeSingularMessageField(value: &_storage._space) }()
+        case 14: try { try decoder.decodeSingularStringField(value: &_storage._host) }()
+        case 15: try { try decoder.decodeSingularStringField(value: &_storage._zone) }()
         default: break
         }
       }
@@ -2140,6 +2272,12 @@ nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, Swift
       try { if let v = _storage._space {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 13)
       } }()
+      if !_storage._host.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._host, fieldNumber: 14)
+      }
+      if !_storage._zone.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._zone, fieldNumber: 15)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -2162,6 +2300,8 @@ nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, Swift
         if _storage._newestVersion != rhs_storage._newestVersion {return false}
         if _storage._declinesLeadership != rhs_storage._declinesLeadership {return false}
         if _storage._space != rhs_storage._space {return false}
+        if _storage._host != rhs_storage._host {return false}
+        if _storage._zone != rhs_storage._zone {return false}
         return true
       }
       if !storagesAreEqual {return false}

@@ -10,6 +10,7 @@ package enum CallPath {
     package static let session = "/flotilla.v1.Kv/Session"
     package static let call = "/flotilla.v1.Kv/Call"
     package static let raft = "/flotilla.v1.Peer/Raft"
+    package static let readExport: String = "/flotilla.v1.Peer/ReadExport"
     package static let watch: String = "/flotilla.v1.Watch/Watch"
     package static let tunnel: String = "/flotilla.v1.Tunnel/Connect"
 }

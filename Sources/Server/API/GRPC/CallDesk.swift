@@ -42,9 +42,6 @@ final class CallDesk: Sendable {
             routes[path] = Route(name: name, rule: rule, ledger: ledger, make: make(name, rule))
         }
         for service in services { service.registerMethods(with: &router) }
-        for case let service as any ExportServing in services {
-            ExportPieceFrame.serve(with: &router) { try await service.readExport($0, to: $1) }
-        }
         for method in router.methods {
             add("/" + method.fullyQualifiedMethod, memory.peers) { [transport] name, rule in
                 { account, principal, login, timeout in

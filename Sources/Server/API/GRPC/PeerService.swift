@@ -2,6 +2,7 @@ internal import Bytes
 internal import Engines
 internal import FlotillaAdmission
 internal import FlotillaAuth
+internal import FlotillaPipeline
 internal import FlotillaSharding
 internal import FlotillaTransfer
 internal import FoundationEssentials
@@ -19,9 +20,6 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         let source: SourceHandler
         let target: TargetHandler
     }
-
-    /// A reader that stalls for this long is dropped, because its export cannot expire meanwhile.
-    private static var readerTimeout: Duration { .seconds(60) }
 
     let node: Node<Machine>
     /// `nil` in a controller's node, which has no shards.
@@ -65,6 +63,7 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         response.blockedAt = node.blockedAt
         response.wasMember = node.directory.identity.hasJoined == true
         response.formats = node.engine.batchFormats
+        (response.host, response.zone) = (options.hostID, options.zone)
         response.newestVersion = ClusterVersion.newest.rawValue
         return response
     }
@@ -108,6 +107,8 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         try node.check(
             Party(clusterID: request.clusterID.array, gid: GroupID(request.gid), identity: request.identity.array))
         var terms = ExportTerms(formats: request.formats, receivers: Int(request.receivers))
+        (terms.indexMin, terms.takesFiles) = (request.indexMin, request.takesFiles)
+        terms.otherSenders = Set(request.otherSenders.map { ReplicaID($0) })
         var source = Flotilla_V1_ExportSource()
         if case .copy(let copy)? = request.what {
             // The node led when it confirmed the cut.
@@ -142,23 +143,21 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         }
     }
 
-    /// The generated protocol requires it. The listener calls the method below directly.
+    /// The generated protocol requires it. `ExportReadCall` calls the method below instead.
     func readExport(
         request: Flotilla_V1_ReadExportRequest, response: RPCWriter<Flotilla_V1_ExportPiece>, context: ServerContext
     ) async throws {
-        try await readExport(request) { try await response.write(.init(serializedBytes: $0.encoded)) }
+        throw RPCError(code: .internalError, message: "a read of an export reached the wrong handler")
     }
 
-    func readExport(_ request: Flotilla_V1_ReadExportRequest, to send: @escaping ExportPieceFrame.Sink) async throws {
+    func readExport(_ request: Flotilla_V1_ReadExportRequest, for caller: Caller, _ send: (ArraySlice<UInt8>) -> Void)
+        async throws
+    {
         try checkGroup(GroupID(request.gid))
-        let principal: Principal = RoutedCall.principal
         let batch = BatchID(family: Int(request.family), number: Int(request.file))
-        try await withIdleDeadline(Self.readerTimeout) { pulse in
-            try await node.exports.read(request.id, batch, offset: request.offset, length: request.length) { piece in
-                try node.access.authorizer.require(.admin, of: principal)
-                try await send(ExportPieceFrame(data: piece))
-                pulse.beat()
-            }
+        try await node.exports.read(request.id, batch, offset: request.offset, length: request.length) { piece in
+            try node.access.authorizer.require(.admin, of: caller.principal)
+            send(piece)
         }
     }
 
@@ -301,10 +300,3 @@ extension ShardEpoch {
         self.init(shard: ShardID(wire.shard), epoch: wire.epoch)
     }
 }
-
-/// A service that streams export files as `ExportPieceFrame`s.
-protocol ExportServing: Sendable {
-    func readExport(_ request: Flotilla_V1_ReadExportRequest, to send: @escaping ExportPieceFrame.Sink) async throws
-}
-
-extension PeerService: ExportServing {}

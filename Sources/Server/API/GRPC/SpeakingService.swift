@@ -22,6 +22,13 @@ extension KvService: SpeakingService {
 
 extension PeerService: SpeakingService {
     var calls: [String: MakeCall] {
-        [CallPath.raft: { [node] account, _ in StreamCall(RaftStream(node, account), budget: account, greets: true) }]
+        [
+            CallPath.raft: { [node] account, _ in StreamCall(RaftStream(node, account), budget: account, greets: true)
+            },
+            CallPath.readExport: { account, caller in
+                let call = ExportReadCall(account) { try await readExport($0, for: caller, $1) }
+                return StreamCall(call, budget: account, greets: false)
+            },
+        ]
     }
 }

@@ -5,7 +5,7 @@ public import RaftLog
 public struct SourceState: Sendable {
     /// Each shard's hashes at the start of change tracking. Its record has the difference since, so one scan is enough.
     private var hashes: [ShardID: (epoch: UInt64, hashes: ShardHashes)] = [:]
-    public var throttle: WriteBrake = WriteBrake()
+    package var throttle: WriteThrottle = WriteThrottle()
 
     public init() {}
 

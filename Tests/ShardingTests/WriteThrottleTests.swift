@@ -4,71 +4,73 @@ import RaftLog
 import Testing
 
 /// Writers who are faster than the copy of their shard.
-@Suite struct WriteBrakeTests {
+@Suite struct WriteThrottleTests {
     private struct Door {
-        var brake = WriteBrake()
-        var writes = BrakedWrites<Int>()
+        var throttle = WriteThrottle()
+        var writes = WriteThrottle.Queue<Int>()
 
         mutating func ask(_ write: Int, of bytes: Int = 10, to shard: ShardID = 3, now: Milliseconds)
-            -> BrakedWrites<Int>.Verdict
+            -> WriteThrottle.Queue<Int>.Verdict
         {
-            writes.asked(write, of: bytes, to: shard, &brake, now: now)
+            writes.submit(write, of: bytes, to: shard, &throttle, now: now)
         }
 
         mutating func time(_ now: Milliseconds, alarm: Milliseconds? = nil) -> (taken: [Int], late: [Int]) {
-            let turn = writes.time(now, &brake, alarm: alarm)
+            let turn = writes.advance(to: now, &throttle, timer: alarm)
             return (turn.taken, turn.late)
         }
 
-        mutating func alarm(now: Milliseconds) -> Milliseconds? { writes.nextAlarm(brake, now: now) }
+        mutating func alarm(now: Milliseconds) -> Milliseconds? { writes.nextTimer(throttle, now: now) }
 
         /// A round in which so much may be written, after one that took a second.
         static func slowed(to bytes: UInt64) -> Door {
             var door = Door()
-            door.brake.allow(nil, to: 3, now: 0)
-            door.brake.allow(bytes, to: 3, now: 1_000)
+            door.throttle.allow(nil, to: 3, now: 0)
+            door.throttle.allow(bytes, to: 3, now: 1_000)
             return door
         }
     }
 
     /// Bytes that are taken of a writer who offers so many in each millisecond.
-    private func taken(of bytes: Int, _ brake: inout WriteBrake, during time: Range<Milliseconds>) -> Int {
-        time.count { brake.admits(bytes, to: 3, now: $0) } * bytes
+    private func taken(of bytes: Int, _ throttle: inout WriteThrottle, during time: Range<Milliseconds>) -> Int {
+        time.count { throttle.admits(bytes, to: 3, now: $0) } * bytes
     }
 
     @Test func whoOutrunsTheFirstCopyGetsAnEighthOfTheirRate() {
-        var brake = WriteBrake()
-        brake.leaving = [3]
-        brake.curb(3, of: 16 * 16_000_000, exportedSince: 0, now: 1_000)
-        #expect(taken(of: 32_000, &brake, during: 1_000..<1_500) == 16_000_000, "a sixteenth of the shard is free")
-        #expect((3_900_000...4_100_000).contains(taken(of: 32_000, &brake, during: 1_500..<2_500)))
-        brake.allow(nil, to: 3, now: 2_500)
-        #expect(taken(of: 32_000, &brake, during: 2_500..<3_500) < 4_100_000, "also in the round that has no allowance")
+        var throttle = WriteThrottle()
+        throttle.leaving = [3]
+        throttle.limit(3, of: 16 * 16_000_000, exportedSince: 0, now: 1_000)
+        #expect(taken(of: 32_000, &throttle, during: 1_000..<1_500) == 16_000_000, "a sixteenth of the shard is free")
+        #expect((3_900_000...4_100_000).contains(taken(of: 32_000, &throttle, during: 1_500..<2_500)))
+        throttle.allow(nil, to: 3, now: 2_500)
         #expect(
-            taken(of: 32_000, &brake, during: 11_000..<11_100) == 3_200_000, "a target that falls silent slows nobody")
-        #expect(!brake.isOn)
+            taken(of: 32_000, &throttle, during: 2_500..<3_500) < 4_100_000, "also in the round that has no allowance")
+        #expect(
+            taken(of: 32_000, &throttle, during: 11_000..<11_100) == 3_200_000,
+            "a target that falls silent slows nobody")
+        #expect(!throttle.isOn)
     }
 
     @Test func aCurbEndsWithItsMoveThoughItsExportGoesOn() {
-        var brake = WriteBrake()
-        brake.leaving = [3]
-        brake.curb(3, of: 0, exportedSince: 0, now: 1_000)
-        brake.leaving = []
-        brake.curb(3, of: 0, exportedSince: 0, now: 1_001)
-        #expect(!brake.isOn)
+        var throttle = WriteThrottle()
+        throttle.leaving = [3]
+        throttle.limit(3, of: 0, exportedSince: 0, now: 1_000)
+        throttle.leaving = []
+        throttle.limit(3, of: 0, exportedSince: 0, now: 1_001)
+        #expect(!throttle.isOn)
     }
 
     @Test func whoIsSlowerThanTheFirstCopyNoticesNothing() {
-        var brake = WriteBrake()
-        brake.leaving = [3]
-        brake.curb(3, of: 256 << 20, exportedSince: 0, now: 1_000)
-        #expect(taken(of: 2_000, &brake, during: 1_000..<9_000) == 16_000_000)
+        var throttle = WriteThrottle()
+        throttle.leaving = [3]
+        throttle.limit(3, of: 256 << 20, exportedSince: 0, now: 1_000)
+        #expect(taken(of: 2_000, &throttle, during: 1_000..<9_000) == 16_000_000)
     }
 
     @Test func whoWaitsBehindACurbIsWokenWhenItOpens() throws {
         var door = Door()
-        door.brake.leaving = [3]
-        door.brake.curb(3, of: 0, exportedSince: 0, now: 0)
+        door.throttle.leaving = [3]
+        door.throttle.limit(3, of: 0, exportedSince: 0, now: 0)
         for write in 0...1 { #expect(door.ask(write, of: write == 0 ? 1 << 20 : 100_000, now: 1_000) == .taken) }
         #expect(door.ask(2, now: 1_000) == .waits)
         let alarm = try #require(door.alarm(now: 1_000) as Milliseconds?)
@@ -98,7 +100,7 @@ import Testing
         var door = Door.slowed(to: 1_000_000)
         var times: [Milliseconds] = []
         for now: Milliseconds in 1_000..<2_500 {
-            while door.brake.admits(1_000, to: 3, now: now) { times.append(now) }
+            while door.throttle.admits(1_000, to: 3, now: now) { times.append(now) }
         }
         #expect(times.count <= 1_000)
         #expect(zip(times, times.dropFirst() + [2_500]).allSatisfy { $1 - $0 < 100 })
@@ -106,15 +108,15 @@ import Testing
 
     /// A key's new end has 40 bytes, and whoever copies the shard has to bring its whole row over.
     @Test func aWriteCountsAsWhatSuchWritesChange() {
-        var brake = WriteBrake()
+        var throttle = WriteThrottle()
         var changed: UInt64 = 0
-        brake.allow(nil, to: 3, now: 0)
+        throttle.allow(nil, to: 3, now: 0)
         for round: Milliseconds in 1...5 {
-            brake.allow(100_000, to: 3, now: round * 1_000)
-            brake.weigh(3, changed: changed)
+            throttle.allow(100_000, to: 3, now: round * 1_000)
+            throttle.measure(3, changed: changed)
             let before = changed
             for now in round * 1_000..<(round + 1) * 1_000 {
-                while brake.admits(40, to: 3, now: now) { changed += 64_000 }
+                while throttle.admits(40, to: 3, now: now) { changed += 64_000 }
             }
             if round > 1 { #expect(changed - before <= 164_000, "in round \(round)") }
         }
@@ -123,16 +125,16 @@ import Testing
 
     /// What was written meanwhile would count as the doing of the few that were admitted before.
     @Test func whatIsWrittenWithoutAnAllowanceIsNotWeighed() {
-        var brake = WriteBrake()
-        brake.allow(1_000, to: 3, now: 0)
-        brake.weigh(3, changed: 0)
-        _ = brake.admits(100, to: 3, now: 0)
+        var throttle = WriteThrottle()
+        throttle.allow(1_000, to: 3, now: 0)
+        throttle.measure(3, changed: 0)
+        _ = throttle.admits(100, to: 3, now: 0)
         // The allowance lapses, or a new leader of the target begins without one.
         for lapses in [true, false] {
-            if lapses { _ = brake.admits(1, to: 3, now: 10_000) } else { brake.allow(nil, to: 3, now: 10_000) }
-            brake.allow(1_000_000, to: 3, now: 11_000)
-            brake.weigh(3, changed: 60_000_000)
-            let admitted = (0..<100).prefix { _ in brake.admits(1_000, to: 3, now: 11_999) }.count
+            if lapses { _ = throttle.admits(1, to: 3, now: 10_000) } else { throttle.allow(nil, to: 3, now: 10_000) }
+            throttle.allow(1_000_000, to: 3, now: 11_000)
+            throttle.measure(3, changed: 60_000_000)
+            let admitted = (0..<100).prefix { _ in throttle.admits(1_000, to: 3, now: 11_999) }.count
             #expect(admitted == 100, "lapses: \(lapses)")
         }
     }
@@ -158,7 +160,7 @@ import Testing
     @Test func allWhoWaitGoOnWhenTheBrakeIsReleased() {
         var door = Door.slowed(to: 100)
         _ = (door.ask(0, of: 200, now: 1_000), door.ask(1, now: 1_000), door.ask(2, now: 1_000))
-        door.brake.release(3)
+        door.throttle.release(3)
         #expect(door.time(1_001).taken == [1, 2])
     }
 
@@ -175,7 +177,7 @@ import Testing
     @Test func atMostSoManyWait() {
         var door = Door.slowed(to: 100)
         _ = door.ask(0, of: 200, now: 1_000)
-        for write in 0..<BrakedWrites<Int>.writesMax { _ = door.ask(write, now: 1_000) }
+        for write in 0..<WriteThrottle.Queue<Int>.writesMax { _ = door.ask(write, now: 1_000) }
         #expect(door.ask(1, now: 1_000) == .busy)
     }
 }
