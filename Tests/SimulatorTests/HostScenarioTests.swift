@@ -56,7 +56,7 @@ import Testing
 
     @Test(.sweep) func wipingAHostWheneverAllAreReadyLosesNothing() {
         var outdatedCopies = 0
-        for seed: UInt64 in [4, 5, 6, 8] {
+        for seed: UInt64 in [3, 5, 6, 8] {
             var options = World.Options(seed: seed)
             _ = options.use(scenario: "rolling-wipe")
             let report = World.run(options)

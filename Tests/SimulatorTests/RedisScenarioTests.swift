@@ -21,7 +21,7 @@ import Testing
         var total = run(1)
         for seed in UInt64(2)...30 { total.add(run(seed)) }
         // Few seeds retry a script past an expiry.
-        total.add(run(38))
+        total.add(run(43))
         #expect(
             RedisCounts.Event.allCases.filter {
                 total.redis[$0] == 0 && $0 != .lost
