@@ -26,8 +26,8 @@ from restore_checks import back_up, restore, stop as stop_nodes
 class Line:
     """A connection that says what it got, to the byte."""
 
-    def __init__(self, port, timeout=10, tls=None):
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=timeout)
+    def __init__(self, port, timeout=10, tls=None, host="127.0.0.1"):
+        self.socket = socket.create_connection((host, port), timeout=timeout)
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_hostname="127.0.0.1")
         self.file = self.socket.makefile("rb")
