@@ -9,7 +9,7 @@ from pathlib import Path
 from checks import check
 from growth_checks import fill, require_values
 from harness import own_mounts, require, wait_for
-from managed_cluster import ManagedCluster
+from managed_cluster import ManagedCluster, two_groups
 
 
 def senders(host):
@@ -66,4 +66,20 @@ def migration_within_hosts_needs_space_for_only_one_copy(engine):
                 os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(host.directory).free - (355 << 20))
         cluster.run("controller", "move", str(place["shard"]), str(201 - place["gid"]), "--wait", timeout=40)
         cluster.wait_replicas_agree(201 - place["gid"])
+        require_values(cluster.host, values)
+
+
+@check(["rocksdb"])
+def abort_stops_the_copy_and_deletes_its_files(engine):
+    with two_groups(engine, flags=["--move-rate", "1MiB"]).up() as cluster:
+        cluster.run("host", "pause")
+        values = fill(cluster.host, 32)
+        place = cluster.json("kv", "locate", "big0", "--redis-db", "0")
+        target = 201 - place["gid"]
+        cluster.move(place["shard"], target)
+        wait_for("bytes to arrive", lambda: any(row.get("copiedBytes") for row in cluster.status(target)[0]["arriving"]))
+        cluster.run("controller", "move", str(place["shard"]), "--abort")
+        # The rest of the copy would take 30 s.
+        wait_for("the copy to stop", lambda: not cluster.status(target)[0]["arriving"]
+                 and not list(Path(cluster.path).glob("*/replicas/*/staging/out-*")), 15)
         require_values(cluster.host, values)

@@ -15,6 +15,8 @@ package final class TargetHandler: Sendable {
     private struct State {
         var slots = StagingSlots()
         var progress: [ShardEpoch: TransferProgress] = [:]
+        /// Running copies of rejected migrations, as of the last sweep.
+        var rejected: Set<ShardEpoch> = []
         /// Copies whose request was cancelled, as by an election. The next request resumes them.
         var suspended: [(shard: ShardEpoch, fetch: ExportFetch<FamilyImport>, until: Milliseconds)] = []
     }
@@ -174,7 +176,9 @@ package final class TargetHandler: Sendable {
         let senders = await senders(for: order, membership)
         // Cancelled probes have found nothing, and the next request would resume with their result.
         try Task.checkCancellation()
-        return ExportFetch(.shard(order.shard, isWhole: false), from: senders, on: node) { [node] in
+        return ExportFetch(.shard(order.shard, isWhole: false), from: senders, on: node) { [weak self] in
+            self?.state.withLock { !$0.rejected.contains(order.shard) } ?? false
+        } into: { [node] in
             FamilyImport(format: $0.format, call.hasTime ? .servingShard : .frozenShard, on: node)
         }
     }
@@ -273,7 +277,7 @@ package final class TargetHandler: Sendable {
         }
     }
 
-    /// Discards the copies that no log entry can map any more. Returns the undecided migrations.
+    /// Stops and discards the copies that no log entry can map any more. Returns the undecided migrations.
     func sweep() async -> [ShardEpoch] {
         let node = node
         guard let replica = node.replica else { return [] }
@@ -283,6 +287,8 @@ package final class TargetHandler: Sendable {
             return try await node.view { reader in
                 let stale = try reader.staleStagedShards()
                 try replica.discardStaged(slots.removable(stale).map(StagedShard.name), noted: nil)
+                let rejected = try slots.fetching.filter { try reader.decision($0) == .rejected }
+                self.state.withLock { $0.rejected = rejected }
                 let undecided = try reader.undecided()
                 let now = node.runtime.now
                 for fetch in self.takeSuspended(where: { !undecided.contains($0) || $1 <= now }) { fetch.discard() }

@@ -183,6 +183,6 @@ final class ExportReader: @unchecked Sendable {
 
     private func checkIsWanted() throws {
         try Task.checkCancellation()
-        guard isWanted() else { throw TransferError("another transfer took its place") }
+        guard isWanted() else { throw TransferError("the transfer was replaced or aborted") }
     }
 }
