@@ -77,7 +77,8 @@ def abort_stops_the_copy_and_deletes_its_files(engine):
         place = cluster.json("kv", "locate", "big0", "--redis-db", "0")
         target = 201 - place["gid"]
         cluster.move(place["shard"], target)
-        wait_for("bytes to arrive", lambda: any(row.get("copiedBytes") for row in cluster.status(target)[0]["arriving"]))
+        # An earlier abort would already fail the export at its source.
+        wait_for("3 MiB to arrive", lambda: cluster.status(target)[0]["arriving"][0]["copiedBytes"] > 3 << 20)
         cluster.run("controller", "move", str(place["shard"]), "--abort")
         # The rest of the copy would take 30 s.
         wait_for("the copy to stop", lambda: not cluster.status(target)[0]["arriving"]
