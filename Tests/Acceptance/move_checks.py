@@ -80,7 +80,7 @@ def a_leader_whose_disk_alone_stalls_hands_over(engine):
 
 @check(["rocksdb", "lmdb"])
 def killed_receiver_copies_the_shard_again(engine):
-    with Cluster(engine, replicas=1, controllers=1, shards=1).up({"FLOTILLA_FAILPOINTS": "batch-fetched=1000"}) as cluster:
+    with Cluster(engine, replicas=1, controllers=1, shards=1).up({"FLOTILLA_FAILPOINTS": "batch-fetched=8000"}) as cluster:
         target = 201 - cluster.owners()[0]
         member = cluster.group(target)[0]
         keys = {f"key{number}": random.Random(number).randbytes(50_000).hex() for number in range(100)}
@@ -104,8 +104,8 @@ def members_of_several_engines_share_an_export(engine):
         late.engine = "lmdb"
         for node, port in members.items():
             node.arguments = lambda words=node.arguments() + ["--http-port", str(port)]: words
-        late.start({"FLOTILLA_FAILPOINTS": "before-fetch=2500,batch-fetched=1000"})
-        cluster.up({"FLOTILLA_FAILPOINTS": "batch-fetched=1000"})
+        late.start({"FLOTILLA_FAILPOINTS": "before-fetch=2500,batch-fetched=8000"})
+        cluster.up({"FLOTILLA_FAILPOINTS": "batch-fetched=8000"})
         require(cluster.owners() == [100], "the shard begins at the target")
         cluster.put_many([(f"key{number}", random.Random(number).randbytes(50_000).hex()) for number in range(100)])
 
@@ -126,7 +126,7 @@ def members_of_several_engines_share_an_export(engine):
 
 @check(["rocksdb"])
 def a_move_under_way_shows_in_the_status_of_its_target(engine):
-    with Cluster(engine, replicas=1, controllers=1, shards=1).up({"FLOTILLA_FAILPOINTS": "batch-fetched=2000"}) as cluster:
+    with Cluster(engine, replicas=1, controllers=1, shards=1).up({"FLOTILLA_FAILPOINTS": "batch-fetched=8000"}) as cluster:
         source = cluster.owners()[0]
         target = 101 if source == 100 else 100
         said = cluster.run("controller", "join", f"{target}={cluster.addresses[target][0]}").decode()
