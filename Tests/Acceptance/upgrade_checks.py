@@ -221,17 +221,25 @@ def snapshot_during_a_restart_is_unverified_only_if_the_member_stays_down(engine
     with Cluster(engine, groups=(100,), controllers=1, shards=2).up() as cluster:
         cluster.run("upgrade", "finalize", "--timeout", "50")
         restarted = cluster.leader(100)
-        sender, receiver = (node for node in cluster.group(100) if node is not restarted)
-        request = rpc.peer_pb2.OpenExportRequest(
-            cluster_id=controller_maps(cluster)[0].cluster_id, gid=100,
-            snapshot_for=bytes.fromhex(json.loads(Path(receiver.directory, "FLOTILLA").read_text())["incarnation"]),
-            newest_version=cluster.json("upgrade", "status")["activeVersion"])
+        others = [node for node in cluster.group(100) if node is not restarted]
+        cluster_id, version = controller_maps(cluster)[0].cluster_id, cluster.json("upgrade", "status")["activeVersion"]
 
-        def export():
+        def export(sender):
+            receiver = next(node for node in others if node is not sender)
+            incarnation = json.loads(Path(receiver.directory, "FLOTILLA").read_text())["incarnation"]
+            request = rpc.peer_pb2.OpenExportRequest(
+                cluster_id=cluster_id, gid=100, snapshot_for=bytes.fromhex(incarnation), newest_version=version)
             return rpc.unary(sender.address, "Peer/OpenExport", request, rpc.peer_pb2.Export, timeout=60)
 
         restarted.kill()
         restarted.start()
-        require(not export().unverified, "a restart made the snapshot unverified")
+        require(not export(others[0]).unverified, "a restart made the snapshot unverified")
         restarted.kill()
-        require(export().unverified, "a snapshot without a second copy counts as verified")
+        leader = cluster.leader(100)
+        require(export(leader).unverified, "a snapshot without a second copy counts as verified")
+        try:
+            export(next(node for node in others if node is not leader))
+        except rpc.Refused as refusal:
+            require("no second replica confirms" in str(refusal), str(refusal))
+        else:
+            require(False, "a follower sent an unverified snapshot")
