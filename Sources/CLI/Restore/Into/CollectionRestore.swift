@@ -18,6 +18,10 @@ struct CollectionRestore: Sendable {
 
     /// Returns false if an existing key was kept, or the collection has expired.
     func run() async throws(DestinationError) -> Bool {
+        if request.existing == .keep {
+            let check = Transaction([KeyStep(key, .check(.absent, orSkip: 0))], guards: [KeyGuard(key, .absent)])
+            guard try await destination.execute(check) else { return false }
+        }
         let staging: [UInt8] = stagingKey()
         try await fill(staging)
         let isWritten: Bool = try await commit(staging)
