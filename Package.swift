@@ -258,6 +258,12 @@ var targets: [Target] = [
         ],
         swiftSettings: tests),
 
+    // Continuous backups: the archiver, restore windows and replay, without I/O.
+    .target(
+        name: "FlotillaLogArchive",
+        dependencies: ["Bytes", "Engines", "FlotillaSharding", "FlotillaTransfer", "Keyspace", "RaftHost", "RaftLog"],
+        path: "Sources/LogArchive", swiftSettings: settings),
+
     // What the dashboard makes of what the cluster's nodes say, pure.
     .target(
         name: "FlotillaDashboardModel",
@@ -278,7 +284,7 @@ var targets: [Target] = [
         dependencies: [
             "FlotillaDataModel", "Bytes", "FlotillaClientCore", "Engines", "Keyspace", "RaftLog", "FlotillaSharding",
             "FlotillaAuth", "FlotillaPipeline", "FlotillaRESP", "FlotillaPlacement", "FlotillaHealth",
-            "FlotillaTelemetry", "FlotillaTransfer", "RaftHost", logging,
+            "FlotillaLogArchive", "FlotillaTelemetry", "FlotillaTransfer", "RaftHost", logging,
         ],
         path: "Sources/Simulator", exclude: ["flotilla-sim"],
         swiftSettings: settings),
@@ -306,15 +312,15 @@ var targets: [Target] = [
     .target(
         name: "FlotillaBackup",
         dependencies: [
-            "Engines", "FlotillaCommandSupport", "FlotillaInspect", "FlotillaPlacement", "FlotillaTransfer", "Keyspace",
-            argumentParser,
+            "Engines", "FlotillaCommandSupport", "FlotillaInspect", "FlotillaLogArchive", "FlotillaPlacement",
+            "FlotillaSharding", "FlotillaTransfer", "Keyspace", "RaftLog", argumentParser,
         ],
         path: "Sources/Backup", swiftSettings: unoptimized),
     // `flotilla snapshot`: the commands on them, each of which reads in a child process.
     .target(
         name: "FlotillaInspectCommands",
         dependencies: [
-            "FlotillaBackup", "FlotillaDataModel",
+            "FlotillaBackup", "FlotillaDataModel", "FlotillaLogArchive", "RaftLog",
             "FlotillaCommandSupport", "FlotillaInspect", "Keyspace", "Engines", argumentParser,
         ],
         path: "Sources/CLI/Inspect", swiftSettings: settings),
@@ -484,7 +490,7 @@ if !coreOnly {
         .target(
             name: "FlotillaServer",
             dependencies: [
-                "FlotillaPipeline", "FlotillaScripting", "FlotillaTransfer",
+                "FlotillaLogArchive", "FlotillaPipeline", "FlotillaScripting", "FlotillaTransfer",
                 "FlotillaAuth", protobuf, "FlotillaHashing",
                 "FlotillaDataModel",
                 "FlotillaTLS",
@@ -501,7 +507,7 @@ if !coreOnly {
             name: "FlotillaHost",
             dependencies: [
                 "Client", "Engines", "FlotillaCommandSupport", "FlotillaInspect", "FlotillaPlacement",
-                "FlotillaBackup", "FlotillaTransfer",
+                "FlotillaBackup", "FlotillaLogArchive", "FlotillaTransfer", protobuf,
                 "FlotillaServer", "FlotillaSharding", "Keyspace", "RaftLog", "Wire", grpcCore, grpcProtobuf, logging,
             ], path: "Sources/Server/Host", swiftSettings: unoptimized),
         .testTarget(
@@ -556,7 +562,7 @@ if !coreOnly {
             dependencies: [
                 "FlotillaClientCommands", "FlotillaOpenSSL", "FlotillaHost", "FlotillaPlacement", "FlotillaTelemetry",
                 "FlotillaBackup", "FlotillaDataClient", "FlotillaDataModel",
-                "FlotillaCYAML", "FlotillaHealth", "FlotillaTransfer",
+                "FlotillaCYAML", "FlotillaHealth", "FlotillaLogArchive", "FlotillaTransfer",
                 "FlotillaAuth", "FlotillaTLS",
                 "FlotillaHTTPService", "Bytes", "FlotillaBench", "Client", "FlotillaCommandSupport",
                 "FlotillaDashboard", "FlotillaEngineBench", "FlotillaInspect", "FlotillaWorkloads",

@@ -43,6 +43,15 @@ package final class BackupStaging: Sendable {
 
     package func remove() { removeTree(path, itself: true) }
 
+    /// Removes the files while another thread may still create some. The process must end next.
+    package func abandon() {
+        let moved = path + "-abandoned"
+        guard rename(path, moved) == 0 else { return }
+        removeTree(moved, itself: true)
+        // A writer that misses its directory creates it again.
+        remove()
+    }
+
     package func directory(_ name: String) throws(EngineError) -> String {
         try makeDirectories(path, isPassing: true)
         try lock.withLock { (lock) throws(EngineError) in if lock == nil { lock = try DirectoryLock.making(path) } }

@@ -11,6 +11,9 @@ package struct BackupReceipt: Codable, Sendable {
     package var consistent: Bool?
     /// Why no consistent cut was taken.
     package var inconsistency: String?
+    /// The backup's place in the archived log; `nil` before release 0.5.0.
+    package var logTimeMs: UInt64?
+    package var controllerIndex: UInt64?
 
     package init(fileBytes: UInt64? = nil, consistent: Bool? = nil) {
         (self.fileBytes, self.consistent) = (fileBytes, consistent)

@@ -12,6 +12,8 @@ package protocol BackupStore {
 
     /// The entries of a folder; none if it does not exist.
     func names(in folder: String) throws -> [String]
+    /// The size of each file in a folder.
+    func sizes(in folder: String) throws -> [String: UInt64]
     /// Those of the files that exist and may be read.
     func readable(among files: [String]) throws -> [String]
     /// Makes those of the files that exist readable below `localPath`.
@@ -20,6 +22,8 @@ package protocol BackupStore {
     func release(_ files: [String])
     func write(_ file: String, _ bytes: [UInt8]) throws
     func delete(file: String) throws
+    /// Also removes the folders that it empties.
+    func delete(files: [String]) throws
     func delete(folder: String) throws
 }
 
@@ -63,6 +67,10 @@ private struct DirectoryStore: BackupStore {
         return []
     }
 
+    func sizes(in folder: String) throws -> [String: UInt64] {
+        try names(in: folder).reduce(into: [:]) { $0[$1] = fileBytes("\(localPath)/\(folder)/\($1)") }
+    }
+
     func readable(among files: [String]) -> [String] { files.filter { access("\(localPath)/\($0)", R_OK) == 0 } }
     func fetch(_ files: [String]) {}
     func release(_ files: [String]) {}
@@ -74,6 +82,13 @@ private struct DirectoryStore: BackupStore {
     }
 
     func delete(file: String) throws { try delete(folder: file) }
+
+    func delete(files: [String]) throws {
+        for file in files { try delete(file: file) }
+        for folder in Set(files.compactMap { file in file.lastIndex(of: "/").map { file[..<$0] } }) {
+            rmdir("\(localPath)/\(folder)")
+        }
+    }
 
     func delete(folder: String) throws {
         let path = "\(localPath)/\(folder)"
@@ -95,6 +110,14 @@ private struct S3Store: BackupStore {
 
     func names(in folder: String) throws -> [String] {
         try rclone.run(["lsf", "--dir-slash=false", "\(location.remote)/\(folder)"], check: heartbeat)
+    }
+
+    func sizes(in folder: String) throws -> [String: UInt64] {
+        let arguments = ["lsf", "--files-only", "--format=sp", "--separator=;", "\(location.remote)/\(folder)"]
+        return try rclone.run(arguments, check: heartbeat).reduce(into: [:]) { sizes, line in
+            let fields = line.split(separator: ";", maxSplits: 1)
+            if fields.count == 2 { sizes[String(fields[1])] = UInt64(fields[0]) }
+        }
     }
 
     func readable(among files: [String]) throws -> [String] {
@@ -122,6 +145,8 @@ private struct S3Store: BackupStore {
     func delete(file: String) throws {
         try rclone.run(["delete", "--max-depth=1", "--include=/\(file)", location.remote])
     }
+
+    func delete(files: [String]) throws { try rclone.run(["delete", location.remote], files: files, staging: staging) }
 
     func delete(folder: String) throws { try rclone.run(["delete", "--fast-list", "\(location.remote)/\(folder)"]) }
 }

@@ -2,17 +2,38 @@ internal import ArgumentParser
 internal import Engines
 internal import FlotillaCommandSupport
 internal import FlotillaInspect
+package import FlotillaLogArchive
 internal import FlotillaPlacement
 internal import FoundationEssentials
 internal import Keyspace
 
 /// A path to read from. A schedule's target stands for its newest backup. An archive in S3 is downloaded, and deleted
-/// with this object.
+/// with this object, and so is the result of a replay.
 package final class LocalArchive {
     package let path: String
     /// The URL of a download.
     package let origin: String?
+    /// What the user should know about a replay.
+    package private(set) var notes: [String] = []
     private let store: (any BackupStore)?
+    private var staging: BackupStaging?
+
+    /// Replays the archived log at a location.
+    ///
+    /// - Parameter takesLease: `false` for the inspector, which changes nothing.
+    package init(
+        _ text: String, at point: RestorePoint, in staging: BackupStaging = BackupStaging(), takesLease: Bool,
+        heartbeat: @escaping () -> Void = {}
+    ) throws(BackupError) {
+        (origin, store, self.staging) = ("\(text) at \(point.argument)", nil, staging)
+        let (output, notes): (String, [String])
+        do {
+            let log = try ArchivedLog.open(text, staging, heartbeat: heartbeat)
+            output = try staging.directory("replayed")
+            notes = try log.replay(to: point, into: output, takesLease: takesLease)
+        } catch { throw BackupError((error as? KvError)?.message ?? "\(error)") }
+        (path, self.notes) = (output, notes)
+    }
 
     /// - Parameters:
     ///   - acceptsTarget: `false` for a restore. Its user must choose, because this machine may not see the newest backup.
@@ -28,11 +49,8 @@ package final class LocalArchive {
         let store: any BackupStore
         do {
             guard Self.isRemote(text) else {
-                let isTarget = directoryEntries(text)?.contains {
-                    $0.hasPrefix(BackupLayout.clusterPrefix) || $0.hasSuffix(BackupLayout.markerSuffix)
-                }
                 let location =
-                    isTarget == true ? try? BackupLocation(URL(fileURLWithPath: text).standardized.path) : nil
+                    Self.isTarget(text) ? try? BackupLocation(URL(fileURLWithPath: text).standardized.path) : nil
                 (path, origin, self.store) = (try location.flatMap(newest)?.description ?? text, nil, nil)
                 return
             }
@@ -45,6 +63,14 @@ package final class LocalArchive {
 
     package static func isRemote(_ text: String) -> Bool { text.hasPrefix(BackupLocation.scheme) }
 
+    /// Whether the text names a schedule's target, or a cluster's directory in one.
+    package static func isTarget(_ path: String) -> Bool {
+        directoryEntries(path)?.contains {
+            $0.hasPrefix(BackupLayout.clusterPrefix) || $0.hasSuffix(BackupLayout.markerSuffix)
+        }
+            == true
+    }
+
     /// The `transform` of an argument that is a path or an S3 URL.
     @Sendable package static func argument(_ text: String) throws -> String {
         if isRemote(text) { return try ArgumentText.plain(text) }
@@ -53,5 +79,7 @@ package final class LocalArchive {
     }
 
     /// Names the URL in place of the downloaded copy.
-    package func describe(_ message: String) -> String { store?.describe(message) ?? message }
+    package func describe(_ message: String) -> String {
+        store?.describe(message) ?? origin.map { message.replacing(path, with: $0) } ?? message
+    }
 }

@@ -18,6 +18,7 @@ package struct HealthProblem: Sendable, Equatable, Encodable {
         case underReplicated, hostDown, replicaUnready, alarm, diskFull, controllerUnreachable, clockJump, backupFailing
         case singleVoter, emptyHostDown, directorySetAside, placementWaiting, backupPaused, diskFilling, certificate
         case twoVoters, upgradeUnfinished, shardTooLarge, backupTarget, backupLost, backupInconsistent, writesMayBeLost
+        case backupLogLag, backupLogGap
 
         package var severity: Severity {
             switch self {
@@ -25,11 +26,11 @@ package struct HealthProblem: Sendable, Equatable, Encodable {
                 .writesMayBeLost:
                 .critical
             case .underReplicated, .hostDown, .replicaUnready, .alarm, .diskFull, .controllerUnreachable, .clockJump,
-                .backupFailing:
+                .backupFailing, .backupLogLag:
                 .degraded
             case .singleVoter, .emptyHostDown, .directorySetAside, .placementWaiting, .backupPaused, .diskFilling,
                 .certificate, .twoVoters, .upgradeUnfinished, .shardTooLarge, .backupTarget, .backupLost,
-                .backupInconsistent:
+                .backupInconsistent, .backupLogGap:
                 .warning
             }
         }

@@ -8,7 +8,7 @@ extension HostListing {
             HealthProblem(.placementWaiting, $0.subject, $0.text, remedy: remedy)
         }
         return overview.hosts.flatMap { directoryProblems(of: $0) + outageProblems(of: $0) } + waits
-            + backupProblems(now: now)
+            + scheduleProblems(now: now)
     }
 
     /// A host that is down makes each of its replicas unready, and each of their groups wait.
@@ -64,17 +64,19 @@ extension HostListing {
         return HealthProblem(.writesMayBeLost, subject, text, remedy: remedy)
     }
 
-    private func backupProblems(now: UInt64) -> [HealthProblem] {
+    private func scheduleProblems(now: UInt64) -> [HealthProblem] {
         let paused = HealthProblem(
             .backupPaused, "backup", "the schedule is paused", remedy: "run `flotilla backup schedule resume`")
         return (registry.backup?.isPaused == true ? [paused] : [])
-            + registry.backupProblems(now: now).map { problem in
+            + backupProblems(now: now).map { problem in
                 let kind: HealthProblem.Kind =
                     switch problem.kind {
                     case .failing: .backupFailing
                     case .target: .backupTarget
                     case .lost: .backupLost
                     case .inconsistent: .backupInconsistent
+                    case .logLag: .backupLogLag
+                    case .logGap: .backupLogGap
                     }
                 return HealthProblem(kind, "backup", problem.text, remedy: problem.remedy)
             }

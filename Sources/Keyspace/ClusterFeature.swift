@@ -73,6 +73,8 @@ package enum ClusterFeature: CaseIterable, Sendable {
     case scoreAggregation
     /// The registry has the operator's minimum number of shard groups.
     case groupMinimum
+    /// The schedule can archive the log, and a flush is logged as such on every path.
+    case continuousBackups
 
     /// The cluster version that introduced the feature.
     package var version: ClusterVersion {
@@ -85,7 +87,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .collectionMaintenance, .scriptBatches, .wakeBatches, .keyspaceNotifications: .v4
         case .shardClockRestarts, .placementBySize, .hostSettings, .compressedArchives, .backupChecks: .v5
         case .renewals, .putVersions, .fairWatches: .v5
-        case .forkRecords, .reservedSessions, .scoreAggregation, .groupMinimum: .v6
+        case .forkRecords, .reservedSessions, .scoreAggregation, .groupMinimum, .continuousBackups: .v6
         }
     }
 
@@ -131,6 +133,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .reservedSessions: "reserving sessions for hosts"
         case .scoreAggregation: "combining scores as Redis does"
         case .groupMinimum: "setting the number of groups"
+        case .continuousBackups: "archiving the log"
         }
     }
 }

@@ -43,13 +43,14 @@ public struct GroupStorage<Machine: StateMachine>: Sendable {
         _ layout: GroupLayout, machine: Machine, in view: any ReadView
     ) throws(EngineError) -> (storage: GroupStorage, state: RestoredState) {
         let rows = try GroupStorageRows.load(layout, in: view)
-        let (stored, unapplied) = try rows.log(layout, in: view)
+        let (stored, unapplied, sizes) = try rows.log(layout, in: view)
         var storage = GroupStorage(keeper: LogKeeper(layout, rows), state: machine)
         var context = storage.keeper.context(StorageBatch(reading: view))
         try storage.state.load(in: &context)
-        let state = RestoredState(
+        var state = RestoredState(
             hardState: rows.hardState, base: rows.base, stored: stored, unapplied: unapplied,
             applied: rows.applied.position, logTime: rows.applied.logTime, membership: rows.membership)
+        state.unarchived = sizes
         return (storage, state)
     }
 

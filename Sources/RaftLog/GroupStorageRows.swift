@@ -46,7 +46,8 @@ public struct GroupStorageRows: Sendable {
     /// is applied, is damage.
     func log(
         _ layout: GroupLayout, in view: any ReadView
-    ) throws(EngineError) -> (stored: [LogPosition], unapplied: [Entry]) {
+    ) throws(EngineError) -> (stored: [LogPosition], unapplied: [Entry], sizes: UnarchivedLog) {
+        var sizes = UnarchivedLog()
         var stored: [LogPosition] = []
         var unapplied: [Entry] = []
         let cursor = try view.cursor(
@@ -59,6 +60,7 @@ public struct GroupStorageRows: Sendable {
             let entry = try layout.decode(index, value)
             if index <= applied.position.index {
                 stored.append(LogPosition(index: index, term: entry.term))
+                sizes.add(through: index, bytes: entry.size)
             } else {
                 unapplied.append(entry)
             }
@@ -68,7 +70,7 @@ public struct GroupStorageRows: Sendable {
             throw .corruption(
                 place: "group \(layout.gid): applied \(applied.position), but the log is \(base)...\(last)")
         }
-        return (stored, unapplied)
+        return (stored, unapplied, sizes)
     }
 }
 
@@ -82,6 +84,8 @@ public struct RestoredState: Sendable {
     /// The latest stamp up to `applied`.
     public var logTime: Milliseconds
     public var membership: Membership
+    /// The sizes of the stored entries.
+    var unarchived: UnarchivedLog = UnarchivedLog()
 
     package init(
         hardState: HardState, base: LogPosition, stored: [LogPosition], unapplied: [Entry], applied: LogPosition,

@@ -27,6 +27,8 @@ public struct ReplicaDriver: Sendable {
         public var logBytesMax = 1 << 20
         /// Set it for commands that need bounds on true time. The leader then measures its peers' clocks every second.
         package var timing: ProposalTiming?
+        /// The replica starts as after `keepUnarchivedLog(true)`.
+        package var keepsUnarchivedLog: Bool = false
 
         public init() {}
     }
@@ -111,6 +113,7 @@ public struct ReplicaDriver: Sendable {
     /// `appliedBytesTotal` at the last compaction.
     private var compactedBytes = 0
     private var logBytesLimit: Int = .max
+    private var unarchived: UnarchivedLog?
     private var logHeldUntil: Milliseconds = 0
     /// `appliedBytesTotal` when the hold started.
     private var logHeldFromBytes: Int = 0
@@ -137,6 +140,7 @@ public struct ReplicaDriver: Sendable {
         nextToApply = state.applied.index + 1
         visible = state.applied.index
         lastIssuedEntry = core.lastPosition.index
+        unarchived = configuration.keepsUnarchivedLog ? state.unarchived : nil
         clock.saw(state.logTime, term: 0, now: now)
         for entry in state.unapplied { clock.saw(entry.stamp, term: entry.term, now: now) }
     }
@@ -149,6 +153,7 @@ public struct ReplicaDriver: Sendable {
         core.isDiskStanding = stood > configuration.core.electionTimeout
         core.tick(now: now)
         owesApplying = true
+        releaseArchivedLog(allowance: 0)
         if disk.costsOffice(&core, stood: stood, now: now), configuration.core.plant != .noStallStepDown {
             core.stepDown(because: .diskStands)
         }
@@ -304,10 +309,12 @@ public struct ReplicaDriver: Sendable {
         if let applied = completion.applied, applied.index >= core.applied {
             core.didApply(through: applied.index, bytes: write.appliedBytes, membership: completion.membership)
             appliedBytesTotal += write.appliedBytes
+            unarchived?.add(through: applied.index, bytes: write.appliedBytes)
             if appliedBytesTotal - (sizeMarks.last?.bytes ?? 0) > 256 << 10 {
                 sizeMarks.append((applied.index, appliedBytesTotal))
             }
         }
+        releaseArchivedLog(allowance: 2 * write.appliedBytes)
         for message in write.held where isTimely(message) { released.append(message) }
         proceedIfStaged()
     }
@@ -349,6 +356,25 @@ public struct ReplicaDriver: Sendable {
 
     /// Retains less than `retainedBytes` to save disk space. A leader still keeps the entries that a member lacks.
     package mutating func limitLog(toBytes bytes: Int) { logBytesLimit = bytes }
+
+    /// Keeps the entries after those of `didArchiveLog`, within the same limits as `holdLog`.
+    package mutating func keepUnarchivedLog(_ keeps: Bool) {
+        if keeps, unarchived == nil { unarchived = UnarchivedLog() }
+        unarchived?.archived = keeps ? 0 : .max
+    }
+
+    package mutating func didArchiveLog(through index: LogIndex) {
+        if unarchived?.archived != .max, index > 0 { unarchived?.archived = index }
+    }
+
+    private var heldBytesMax: Int { min(configuration.snapshotRetainedBytes, logBytesLimit) }
+
+    private mutating func releaseArchivedLog(allowance: Int) {
+        guard unarchived != nil else { return }
+        let bytesMax = heldBytesMax
+        unarchived?.release(bytesMax: bytesMax, allowance: allowance)
+        if unarchived?.hasEnded == true { unarchived = nil }
+    }
 
     /// The snapshot at `index` was accepted, or, without an index, failed.
     public mutating func snapshotEnded(to peer: ReplicaID, index: LogIndex?) {
@@ -562,7 +588,6 @@ public struct ReplicaDriver: Sendable {
     public var hasMoreToWrite: Bool { hasMoreToApply || core.hasUnsaved }
 
     private mutating func nextCompaction() -> LogPosition? {
-        let heldBytesMax = min(configuration.snapshotRetainedBytes, logBytesLimit)
         if core.now < logHeldUntil, appliedBytesTotal - logHeldFromBytes <= heldBytesMax { return nil }
         let base = core.log.base.index
         var floor = core.applied > configuration.retainedEntries ? core.applied - configuration.retainedEntries : 0
@@ -584,12 +609,12 @@ public struct ReplicaDriver: Sendable {
         {
             floor = min(floor, snapshot.index)
         }
-        floor = min(floor, core.durable)
+        floor = min(floor, core.durable, unarchived?.floor ?? .max)
         // A quarter of slack, so that a compaction removes many at once; not many more, since the log waits for it (decision 0057).
         let isMuch =
             floor - min(base, floor) > min(configuration.retainedEntries / 4, 512)
             || appliedBytesTotal - compactedBytes > min(configuration.retainedBytes / 4, 1 << 20)
-            || freedBytes > 1 << 20
+            || freedBytes > 1 << 20 || unarchived?.isDraining == true
         guard floor > base, isMuch, let term = core.log.term(at: floor) else { return nil }
         compactedBytes = appliedBytesTotal
         core.compact(through: floor)

@@ -54,6 +54,7 @@ public final class ControllerNode: Sendable {
                 controller, AuthService(node: node, editor: controller.policyEditor(placement)),
                 status, KvService(handler: pipeline), WatchService(hub: watches), ReplicaService(pages: pages),
                 UpgradeService(node: node, controller: .init(activator: activator, monitor: monitor)),
+                LogService(node: node),
             ] + (placement?.services ?? []), connectionsMax: descriptors.grpc, memory: memory, work: node.work,
             clusterID: { node.clusterID }, isReady: { await node.readinessProblems().isEmpty })
         do { http = try await status.serveHTTP(pages, connectionsMax: descriptors.http, memory: memory) } catch {

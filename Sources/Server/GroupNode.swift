@@ -74,7 +74,7 @@ public final class GroupNode: Sendable {
                 PeerService(node: node, moves: .init(source: source, target: target), verifier: source.comparer),
                 KvService(handler: pipeline), WatchService(hub: watches), ReplicaService(pages: pages),
                 status, UpgradeService(node: node, controller: nil), ConsistencyService(comparer: source.comparer),
-                AuthService(node: node, editor: nil),
+                AuthService(node: node, editor: nil), LogService(node: node),
                 RelayService(backend: group, broker: broker, notifier: notifier, waits: waits, caches: caches),
             ], connectionsMax: descriptors.grpc, memory: memory, work: node.work,
             clusterID: { node.clusterID }, isReady: { await node.readinessProblems().isEmpty })

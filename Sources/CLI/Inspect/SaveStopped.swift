@@ -73,11 +73,14 @@ struct ArchiveSummary: Encodable {
     var familiesReused: Int?
     var consistent: Bool?
     var inconsistency: String?
+    /// Of a live backup: the latest log time of its groups, and its controller's applied index.
+    var logTimeMs: UInt64?
+    var controllerIndex: UInt64?
     private var titles: String
 
     private enum CodingKeys: String, CodingKey {
         case path, groups, keys, rows, fileBytes, config, served, bytesPulled, bytesReused, familiesReused, consistent
-        case inconsistency
+        case inconsistency, logTimeMs, controllerIndex
     }
 
     init(path: String, _ manifest: ArchiveManifest, _ progress: PullProgress? = nil, keys: UInt64? = nil) throws {
@@ -92,6 +95,9 @@ struct ArchiveSummary: Encodable {
         }.joined(separator: ", ")
         guard let progress else { return }
         config = manifest.configNumber
+        if manifest.kind == .backup {
+            (logTimeMs, controllerIndex) = (manifest.groups.map(\.logTimeMs).max(), manifest.groups.first?.appliedIndex)
+        }
         served = manifest.groups.compactMap { group in
             group.servedAs.map {
                 Served(gid: group.gid, node: group.nodeId, servedAs: $0, appliedIndex: group.appliedIndex)

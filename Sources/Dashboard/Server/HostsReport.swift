@@ -1,4 +1,5 @@
 internal import FlotillaPlacement
+internal import FlotillaSharding
 
 /// The body of the dashboard's `/api/hosts`.
 struct HostsReport: Encodable {
@@ -14,17 +15,20 @@ struct HostsReport: Encodable {
     let backup: Backup?
 
     init(_ listing: HostListing, now: UInt64) {
-        (overview, backup) = (listing.overview, Backup(listing.registry, now: now))
+        (overview, backup) = (listing.overview, Backup(listing, now: now))
     }
 }
 
 extension HostsReport.Backup {
-    fileprivate init?(_ registry: HostRegistry, now: UInt64) {
-        guard let schedule = registry.backup else { return nil }
+    fileprivate init?(_ listing: HostListing, now: UInt64) {
+        guard let schedule = listing.registry.backup else { return nil }
         let newest = schedule.usable.isEmpty ? "" : "; the newest is \(schedule.ageSeconds(now: now)) s old"
         let interval = schedule.isPaused ? "Paused" : "Every \(schedule.settings.everySeconds) s"
-        summary = "\(interval). Verified backups: \(schedule.usable.count)\(newest)."
-        problem = registry.backupProblems(now: now).first?.text
+        let log = listing.logArchive?.lagMs.map {
+            " The archived log has all writes that are older than \($0 / 1_000 + 1) s."
+        }
+        summary = "\(interval). Verified backups: \(schedule.usable.count)\(newest).\(log ?? "")"
+        problem = listing.backupProblems(now: now).first?.text
         ageSeconds = schedule.usable.isEmpty ? nil : schedule.ageSeconds(now: now)
     }
 }

@@ -49,7 +49,9 @@ public struct EntryReport: Encodable, Sendable {
         _ progress: ReadProgress = ReadProgress(), _ body: (EntryReport) -> Bool
     ) throws(EngineError) {
         guard group.hasLog else {
-            throw .mismatch("a snapshot or backup has no log; name the directory of a stopped node, or a copy of one")
+            throw .mismatch(
+                "a snapshot or backup has no log; name the directory of a stopped node, or a copy of one, or the "
+                    + "target of a continuous schedule")
         }
         progress.enter("\(group.layout.log) (the log of \(group.title))")
         try group.layout.scanLog(from: lower, through: upper, in: group.view) { row in

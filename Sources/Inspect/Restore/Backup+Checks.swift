@@ -29,11 +29,14 @@ extension ArchiveManifest {
 }
 
 extension FamilyManifest.File {
-    package func verify(in directory: String) throws(EngineError) {
+    package func verify(in directory: String) throws(EngineError) { _ = try read(in: directory) }
+
+    package func read(in directory: String) throws(EngineError) -> [UInt8] {
         let path = "\(directory)/\(name)"
         guard fileExists(path) else { throw .corruption(place: "\(path) is missing") }
         guard fileBytes(path) ?? bytes == bytes,
-            Engines.crc32c(try readFile(path, limit: ExportBatch.bytesMax)) == crc32c
+            case let file = try readFile(path, limit: ExportBatch.bytesMax), Engines.crc32c(file) == crc32c
         else { throw .corruption(place: "\(path) fails its checksum") }
+        return file
     }
 }

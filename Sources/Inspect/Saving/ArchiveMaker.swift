@@ -1,7 +1,7 @@
 public import Engines
 internal import FlotillaSharding
 internal import Keyspace
-internal import RaftLog
+package import RaftLog
 
 /// Makes snapshots and backups of stopped nodes.
 public enum ArchiveMaker {
@@ -70,6 +70,35 @@ public enum ArchiveMaker {
         }
     }
 
+    /// Writes a backup of groups that one engine holds.
+    ///
+    /// - Parameter progress: is called after each chunk, and stops the backup by throwing.
+    package static func backUp(
+        _ groups: [(gid: GroupID, header: SnapshotHeader, families: [FamilyID])], of engine: any StorageEngine,
+        as manifest: ArchiveManifest, to out: String, progress: () throws -> Void
+    ) throws {
+        let (writer, view) = try (ArchiveWriter(out, manifest), engine.snapshot())
+        defer {
+            view.close()
+            writer.discard()
+        }
+        for (gid, header, families) in groups {
+            let role = gid == .controller ? "controller" : "group"
+            let manifests = try families.enumerated().map { number, family in
+                let directory = try writer.makeFamily(role: role, gid: gid, number: number)
+                let export = try FamilyExport(family, of: engine, in: view, header: header, to: directory)
+                while try export.writeChunk() { try progress() }
+                return try export.finish()
+            }
+            if gid == .controller, let map = try ControllerMachine.map(in: header) {
+                writer.set(configNumber: map.number)
+            }
+            try writer.add(role: role, gid: gid, nodeId: 0, engine: engine.name, header: header, families: manifests)
+        }
+        try writer.checkBackup()
+        try writer.seal()
+    }
+
     private static func open(
         _ path: String, _ out: String, _ progress: ReadProgress
     ) throws(EngineError) -> InspectedStore {
@@ -113,11 +142,9 @@ public enum ArchiveMaker {
         for (number, family) in families.enumerated() {
             progress.enter(group.place(of: family, header.families[number]))
             let directory = try writer.makeFamily(role: group.role, gid: group.gid, number: number)
-            let files = FamilyWriter(directory, compresses: try FamilyWriter.compresses(header))
-            let encoder = try engine.encoder(format: ChunkFormat.portable, batchBytes: ExportBatch.targetBytes)
-            let exporter = try FamilyExporter(family, in: view, encoder)
-            while let chunk = try exporter.next() { try files.add(chunk) }
-            let manifest = try files.finish(exporter.manifest(format: ChunkFormat.portable))
+            let export = try FamilyExport(family, of: engine, in: view, header: header, to: directory)
+            while try export.writeChunk() {}
+            let manifest = try export.finish()
             manifests.append(manifest)
             progress.count(Int(clamping: manifest.bytes))
         }
@@ -145,5 +172,33 @@ public enum ArchiveMaker {
             count += UInt64(entries.count { $0.kind == .command })
             next = last.index + 1
         }
+    }
+}
+
+/// Copies one family of an engine into an archive's directory.
+private struct FamilyExport {
+    private let files: FamilyWriter
+    private let exporter: FamilyExporter
+
+    init(
+        _ family: FamilyID, of engine: any StorageEngine, in view: any ReadView, header: SnapshotHeader,
+        to directory: String
+    )
+        throws(EngineError)
+    {
+        files = FamilyWriter(directory, compresses: try FamilyWriter.compresses(header))
+        let encoder = try engine.encoder(format: ChunkFormat.portable, batchBytes: ExportBatch.targetBytes)
+        exporter = try FamilyExporter(family, in: view, encoder)
+    }
+
+    /// Returns false at the end of the family.
+    func writeChunk() throws(EngineError) -> Bool {
+        guard let chunk = try exporter.next() else { return false }
+        try files.add(chunk)
+        return true
+    }
+
+    func finish() throws(EngineError) -> FamilyManifest {
+        try files.finish(exporter.manifest(format: ChunkFormat.portable))
     }
 }

@@ -1,6 +1,6 @@
 internal import FlotillaDataModel
 internal import FlotillaSharding
-internal import Keyspace
+package import Keyspace
 
 /// Admit stage: deadline, limits, cluster version and migration throttling.
 extension RequestPipeline {
@@ -71,7 +71,7 @@ extension RequestPipeline {
     private var knownVersion: ClusterVersion? { group?.knownVersion ?? gateway?.knownVersion }
 
     /// Every node of the cluster supports a feature once any group has activated its version.
-    func supports(_ feature: ClusterFeature) -> Bool { knownVersion?.supports(feature) ?? false }
+    package func supports(_ feature: ClusterFeature) -> Bool { knownVersion?.supports(feature) ?? false }
 
     func versionError(_ transaction: Transaction) -> KvError? {
         let oldest = ClusterVersion.supported.lowerBound

@@ -153,5 +153,7 @@ enum ReplicaInput: Sendable {
     case releaseProposals
     case holdLog(Milliseconds)
     case limitLog(bytes: Int)
+    case keepUnarchivedLog(Bool)
+    case didArchiveLog(through: LogIndex)
     case tick
 }

@@ -22,6 +22,10 @@ extension ReplicaHost {
     /// See `ReplicaDriver.limitLog`.
     package func limitLog(toBytes bytes: Int) { leave([.limitLog(bytes: bytes)]) }
 
+    /// See `ReplicaDriver.keepUnarchivedLog`.
+    package func keepUnarchivedLog(_ keeps: Bool) { post(.keepUnarchivedLog(keeps)) }
+    package func didArchiveLog(through index: LogIndex) { post(.didArchiveLog(through: index)) }
+
     /// Keeps the log from the applied index on, for a member that is about to receive a snapshot. If another
     /// replica sends it, replication resumes from that index.
     package func retainLog(for member: ReplicaID) {

@@ -141,6 +141,8 @@ extension ReplicaHost: HostedGroup {
         case .staged: driver.staged()
         case .holdLog(let duration): driver.holdLog(for: duration, now: now)
         case .limitLog(let bytes): driver.limitLog(toBytes: bytes)
+        case .keepUnarchivedLog(let keeps): driver.keepUnarchivedLog(keeps)
+        case .didArchiveLog(let index): driver.didArchiveLog(through: index)
         case .expedite: driver.tick(now: now)
         // Every round looks at the time.
         case .tick: break

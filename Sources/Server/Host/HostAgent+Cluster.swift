@@ -24,6 +24,9 @@ struct ClusterContact {
     /// Another host knows of a later start of this directory.
     var isOutdatedCopy: Bool = false
     var isAnnouncing: Bool = false
+    /// As in the controller's latest response, so archiving continues during a controller outage.
+    var isArchiver: Bool = false
+    var logArchive: LogArchiveRunner.Report?
     /// These keep messages from being logged repeatedly.
     var refusedBy: Set<String> = []
     var hasLoggedWait: Bool = false
@@ -169,7 +172,7 @@ extension HostAgent {
                 && rejection.contains("belongs to \(directory.contents.address)")
             throw Self.rejected(isOld ? "--moved needs this release on every host; upgrade them first" : rejection)
         }
-        contact.isCurrent = true
+        (contact.isCurrent, contact.isArchiver) = (true, response?.archivesLog == true)
         if let newer = response?.registry { follow(newer) }
         let present = registry.hosts.filter { $0.state != .removed }.map(\.address)
         announce(to: (response?.silent ?? []) + options.join.filter { !present.contains($0) })
@@ -207,6 +210,7 @@ extension HostAgent {
         let gateway = options.gateway
         report.redisAddress = "\(gateway.respAdvertised ?? Address(host: host, port: gateway.respPort ?? 0))"
         report.httpAddress = "\(Address(host: host, port: gateway.httpPort ?? 0))"
+        report.logArchive = contact.logArchive?.current
         report.seed = registry.revision == 0 ? registry : nil
         return report
     }

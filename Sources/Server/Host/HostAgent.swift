@@ -81,6 +81,7 @@ package actor HostAgent {
             tasks.addTask { await self.supervise() }
             tasks.addTask { await self.monitor?.run() }
             tasks.addTask { await BackupRunner(self).run() }
+            tasks.addTask { await LogArchiveRunner(agent: self).run() }
             tasks.addTask { try await self.keepContact() }
             defer { tasks.cancelAll() }
             try await tasks.next()
@@ -142,6 +143,7 @@ package actor HostAgent {
 
     private func reconcile(_ registry: HostRegistry) {
         appliedRevision = registry.revision
+        markLogRetention(by: registry)
         let assigned = registry.replicas(on: id)
         for replica in assigned where replicas[replica.name] == nil {
             let process = ReplicaProcess(replica.name, in: directory, wakeup: supervisionWakeup, log: log)

@@ -111,7 +111,8 @@ package final class PlacementService: ControllerExtension {
         return HostListing(
             registry: registry,
             overview: planner.overview(
-                registry, map: held.map, activities: activities ?? [pending], now: monotonicTime()))
+                registry, map: held.map, activities: activities ?? [pending], now: monotonicTime()),
+            logArchive: registry.archivesLog ? planner.archiving.status(now: monotonicTime()) : nil)
     }
 
     func apply(_ change: HostChange) async throws -> HostRegistry {
@@ -123,6 +124,7 @@ package final class PlacementService: ControllerExtension {
             try VersionGate.checkFeature(.backupChecks, active: version)
         }
         guard registry != stored else { return stored }
+        if registry.archivesLog { try VersionGate.checkFeature(.continuousBackups, active: version) }
         if case .configure = change { try VersionGate.checkFeature(.hostSettings, active: version) }
         if case .setGroups = change { try VersionGate.checkFeature(.groupMinimum, active: version) }
         try state.withLock { $0.planner }.check(change, of: stored, now: monotonicTime())
@@ -152,8 +154,9 @@ package final class PlacementService: ControllerExtension {
         }
         // A force-recovered controller may have reused the revision that a returning host has.
         let isCurrent = registry.revision == report.revision && !report.isStarting
+        let archiver = state.withLock { [registry] in $0.planner.archiver(in: registry, now: monotonicTime()) }
         return ReportResponse(
-            registry: isCurrent ? nil : registry, silent: silent.map(\.address))
+            registry: isCurrent ? nil : registry, silent: silent.map(\.address), archivesLog: archiver == report.id)
     }
 
     private func readOrSeed(_ seed: HostRegistry?) async throws -> HostRegistry? {

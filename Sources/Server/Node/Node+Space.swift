@@ -79,6 +79,13 @@ extension Node {
             log.warning("closed a streamed export to free disk space")
         }
         if space.gauge.retainedLogBytes != retained { host.limitLog(toBytes: space.gauge.retainedLogBytes) }
+        let keeps = isLogArchived
+        if keepsUnarchivedLog.exchange(keeps, ordering: .relaxed) != keeps { host.keepUnarchivedLog(keeps) }
+    }
+
+    /// It blocks.
+    var isLogArchived: Bool {
+        !options.hostID.isEmpty && fileExists("\(options.directory)/../../\(ServeOptions.keepLogName)")
     }
 
     private func repeatWhileWriting(_ host: ReplicaHost<Machine>, _ body: () async -> Void) async {

@@ -44,6 +44,7 @@ final class Node<Machine: StateMachine>: Sendable {
     let integrity: ReplicaIntegrity
     let work: OpenWork = OpenWork()
     let compaction: CompactionJob = CompactionJob()
+    let keepsUnarchivedLog: Atomic<Bool> = Atomic(false)
     private let spaceTask: Task<Void, Never>
     private let throttleTask: Task<Void, Never>
     private let probeTask = Mutex<Task<Void, Never>?>(nil)
@@ -312,6 +313,8 @@ final class Node<Machine: StateMachine>: Sendable {
         configuration.driver.core.heartbeatInterval = Milliseconds(options.heartbeatInterval)
         configuration.driver.core.electionTimeout = Milliseconds(options.electionTimeout)
         configuration.driver.core.campaignsAtStart = true
+        configuration.driver.keepsUnarchivedLog = isLogArchived
+        keepsUnarchivedLog.store(configuration.driver.keepsUnarchivedLog, ordering: .relaxed)
         configuration.driver.core.forkPoints = options.forkPoints.map(\.position)
         configuration.driver.core.isThrifty = !options.isController
         if !options.isController {

@@ -78,6 +78,8 @@ public struct ServeOptions: Sendable {
     package var diskShares: Int = 1
     /// Of a managed replica's host, and otherwise empty.
     package var (hostID, zone): (String, String) = ("", "")
+    /// While this file exists in a host's directory, its replicas keep their unarchived log.
+    package static let keepLogName: String = "KEEP-LOG"
 
     package static let heartbeatIntervalDefault: Int = Int(RaftCore.Configuration().heartbeatInterval)
     package static let electionTimeoutDefault: Int = Int(RaftCore.Configuration().electionTimeout)

@@ -6,6 +6,8 @@ package enum TimerOverride: String {
     case backupHold = "backup-hold"
     /// How long every host must have run before `init` creates a cluster.
     case initWait = "init-wait"
+    /// Between the rounds that archive the log.
+    case logInterval = "log-interval"
 
     /// `nil` if the timer has its default.
     package var milliseconds: UInt64? { namedMilliseconds(inVariable: "FLOTILLA_TIMERS")[rawValue] }

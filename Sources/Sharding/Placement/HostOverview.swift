@@ -1,3 +1,4 @@
+package import FlotillaSharding
 package import Keyspace
 
 /// The data of `flotilla host list`, `flotilla health` and the dashboard.
@@ -55,9 +56,15 @@ package struct HostListing: Codable, Sendable, Equatable {
 
     package let registry: HostRegistry
     package var overview: HostOverview
+    /// `nil` unless the log is archived.
+    package let logArchive: LogArchiveStatus?
 
-    package init(registry: HostRegistry, overview: HostOverview) {
-        (self.registry, self.overview) = (registry, overview)
+    package init(registry: HostRegistry, overview: HostOverview, logArchive: LogArchiveStatus? = nil) {
+        (self.registry, self.overview, self.logArchive) = (registry, overview, logArchive)
+    }
+
+    package func backupProblems(now: UInt64) -> [BackupProblem] {
+        registry.backupProblems(now: now) + (logArchive?.problems ?? [])
     }
 
     /// A wiped host has the address of its predecessor, which is listed before it.

@@ -1,3 +1,5 @@
+package import FlotillaSharding
+
 /// A host's heartbeat.
 package struct HostReport: Sendable, Equatable, Codable {
     package struct Replica: Sendable, Equatable, Codable {
@@ -57,6 +59,8 @@ package struct HostReport: Sendable, Equatable, Codable {
     package var replicasPath: String?
     /// `nil` before release 0.5.0.
     package var usage: Usage?
+    /// Set by the host that archives the log.
+    package var logArchive: LogArchiveStatus?
     /// The registry that `init` made, until the controller has stored it.
     package var seed: HostRegistry?
 

@@ -25,8 +25,9 @@ extension World {
     private static let backupRequestTimeout: UInt64 = 500
 
     func scheduleBackups() throws {
-        let settings = BackupSchedule.Settings(
+        var settings = BackupSchedule.Settings(
             target: try BackupLocation("/b"), everySeconds: 50, keep: Self.backupsKept)
+        settings.continuous = options.archivesLog ? true : nil
         managed.changes.append(.backup(.set(settings, now: 0)))
     }
 

@@ -28,6 +28,7 @@ final class SimulatedRaft: RaftReplica, @unchecked Sendable {
     func handOver() { post(.handOver) }
     func tryStagedAgain() { post(.staged) }
     func holdLog(for duration: Milliseconds) { shell.driver.holdLog(for: duration, now: scheduler.now) }
+    func didArchiveLog(through index: LogIndex) { shell.driver.didArchiveLog(through: index) }
     func claimCheckpoint(at index: LogIndex) -> (any ReadSnapshot)? { shell.checkpoints.claim(index) }
     func expireCheckpoints() { shell.checkpoints.expire(now: scheduler.now) }
 

@@ -18,6 +18,8 @@ struct GroupKnowledge {
         /// The term in which some replica first applied it: it was committed in that term or before.
         var by: Term
         var reply: MachineReply?
+        /// When some replica first applied it.
+        var at: UInt64
     }
 
     static func place(_ index: LogIndex) -> Int { Int(index) - Int(BootstrapRecord.position.index) - 1 }
@@ -196,8 +198,9 @@ extension World {
                 }
                 groups[group].knowledge.committed.append(
                     GroupKnowledge.Committed(
-                        entry: entry, by: nodes[node].shell?.driver.core.term ?? entry.term, reply: reply))
+                        entry: entry, by: nodes[node].shell?.driver.core.term ?? entry.term, reply: reply, at: now))
                 if let reply { try decided(entry, reply, group, node, &activated) }
+                recordChanges(by: entry, of: group)
             }
             if case .group(.stepped)? = reply { hasStepped = true }
         }

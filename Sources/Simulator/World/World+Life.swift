@@ -132,6 +132,7 @@ extension World {
         let (engine, group) = (nodes[node].engine, groups[nodes[node].group])
         let (id, incarnation, seed) = (nodes[node].id, nodes[node].incarnation, random.next())
         var driver = knobs.driver
+        driver.keepsUnarchivedLog = options.archivesLog
         driver.core.forkPoints = nodes[node].forkPoints.map(\.position)
         let shell: ReplicaShell
         if group.isController {

@@ -72,6 +72,11 @@ extension World.Options: RunOptions {
             if seed % 2 == 0 { (hosts, faultyTime, healingTime) = (4 + Int(seed / 2 % 3), 25_000, 30_000) }
             return true
         }
+        if scenario == "archived-log" {
+            (archivesLog, upgrades, healingTime) = (true, seed % 6 == 1, 16_000)
+            if seed % 3 == 0 { (hosts, faultyTime, healingTime) = (4 + Int(seed / 3 % 3), 25_000, 30_000) }
+            return true
+        }
         if scenario == "growth" {
             (hosts, grows, faultyTime, healingTime) = (1, true, 30_000, 55_000)
             return true

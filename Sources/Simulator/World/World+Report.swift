@@ -86,6 +86,13 @@ extension World {
         package var cuts: Int = 0
         package var cutsRefused: Int = 0
         package var cutsFailed: Int = 0
+        /// Backups that equal the previous one plus the log, and restores to a random time.
+        package var basesReplayed: Int = 0
+        package var restores: Int = 0
+        package var restoresInMigrations: Int = 0
+        /// Groups that a restore stopped early, at a cutover.
+        package var earlyStops: Int = 0
+        package var logGaps: Int = 0
         package var backupsLost: Int = 0
         package var backupsReadBack: Int = 0
         /// Client proposals that waited for a cutover.
@@ -165,6 +172,11 @@ extension World {
             cuts += other.cuts
             cutsRefused += other.cutsRefused
             cutsFailed += other.cutsFailed
+            basesReplayed += other.basesReplayed
+            restores += other.restores
+            restoresInMigrations += other.restoresInMigrations
+            earlyStops += other.earlyStops
+            logGaps += other.logGaps
             backupsLost += other.backupsLost
             backupsReadBack += other.backupsReadBack
             heldProposals += other.heldProposals
@@ -208,11 +220,14 @@ extension World {
             let backups =
                 ", \(cuts) consistent backups (\(cutsRefused) confirmations refused, \(cutsFailed) without a cut), "
                 + "\(backupsLost) backups lost, \(backupsReadBack) read back"
+            let replays =
+                ", \(basesReplayed) backups replayed, \(restores) restores (\(restoresInMigrations) during migrations, "
+                + "\(earlyStops) early stops), \(logGaps) gaps"
             let pairs =
                 ", \(faultPairs) fault pairs, \(forks) forks, \(divergedCopies) copies set aside "
                 + "(\(divergedBeforeDeletion) before a deletion), "
                 + "\(disputesInterrupted) disputes interrupted"
-            return cluster + ", " + clients + (cuts + cutsFailed > 0 ? backups : "")
+            return cluster + ", " + clients + (cuts + cutsFailed > 0 ? backups : "") + (restores > 0 ? replays : "")
                 + (rollbacks + finalizedUnderFaults > 0 ? upgrades : "")
                 + (blockingPops > 0 ? ", \(blockingPops) blocking pops" : "") + redis.summary
                 + (hostsLost + zonesLost + replicasDeleted > 0 ? hosts : "") + (faultPairs > 0 ? pairs : "")

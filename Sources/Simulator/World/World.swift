@@ -40,6 +40,8 @@ public struct World {
         var faultPair: [PairedFault] = []
         /// Adds consistent backups, and checks of the schedule's target. No fault or operator discards data.
         var takesCuts: Bool = false
+        /// Archives the log, and checks restores from it. No fault or operator discards data.
+        var archivesLog: Bool = false
         /// All managed hosts but one are lost, and that one is recovered by force.
         var recoversHost: Bool = false
         /// Adds watchers, and with Redis clients also lock owners.
@@ -130,6 +132,7 @@ public struct World {
     var watches: WatchScenario = WatchScenario()
     var redis: RedisClients = RedisClients()
     let managed: ManagedHosts = ManagedHosts()
+    let archive: SimulatedArchive = SimulatedArchive()
     let outbox: Outbox = Outbox()
     /// Writes that clients have been told of, and no replica has written yet.
     var promised: [Int: ObservedOperation.Outcome] = [:]
@@ -265,6 +268,7 @@ public struct World {
         if options.deletesInBulk { queue.schedule(.redis { $0.expireLongKeys() }, at: 800) }
         if options.watches { startWatchers() }
         if options.takesCuts { queue.schedule(.hosts { $0.takeCuts() }, at: 1_000) }
+        if options.archivesLog { queue.schedule(.hosts { try $0.runArchive() }, at: 500) }
         queue.schedule(.heal, at: options.faultyTime)
         queue.schedule(.leadersAreDue, at: options.faultyTime + options.healingTime / 2)
         queue.schedule(.end, at: options.faultyTime + options.healingTime)
@@ -297,6 +301,7 @@ public struct World {
         try checkLongKeysExpired()
         try checkFinalized()
         try checkHistories()
+        try checkArchive()
     }
 
     private mutating func handle(_ event: Event) throws {

@@ -36,7 +36,7 @@ struct SimulatorCommand: ParsableCommand {
     @Option(help: "With --world: put the nodes on \(EngineName.choices), in temporary directories.") var engine: String?
     @Option(
         help:
-            "With --world: run the backup, bulk-deletes, fault-pairs, growth, host-recovery, hosts, many-hosts, hot-shard, long-copy, paused-gateway, redis, rolling-wipe, stalled-voter, upgrade or watch scenario."
+            "With --world: run the archived-log, backup, bulk-deletes, fault-pairs, growth, host-recovery, hosts, many-hosts, hot-shard, long-copy, paused-gateway, redis, rolling-wipe, stalled-voter, upgrade or watch scenario."
     )
     var scenario: String?
     @Flag(help: .hidden) var worker = false
@@ -117,7 +117,7 @@ struct SimulatorCommand: ParsableCommand {
         var options = Run.Options(seed: seed, plant: plant.flatMap(Run.Options.Plant.init(rawValue:)))
         if let scenario, !options.use(scenario: scenario) {
             throw ValidationError(
-                "There is no scenario \"\(scenario)\"; --world knows backup, bulk-deletes, fault-pairs, growth, host-recovery, hosts, many-hosts, hot-shard, long-copy, paused-gateway, redis, rolling-wipe, stalled-voter, upgrade and watch."
+                "There is no scenario \"\(scenario)\"; --world knows archived-log, backup, bulk-deletes, fault-pairs, growth, host-recovery, hosts, many-hosts, hot-shard, long-copy, paused-gateway, redis, rolling-wipe, stalled-voter, upgrade and watch."
             )
         }
         for text in (reduce ?? "").split(separator: ",") {

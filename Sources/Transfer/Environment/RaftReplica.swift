@@ -15,6 +15,7 @@ package protocol RaftReplica: Sendable {
     func noteDamage(_ error: EngineError)
 
     func holdLog(for duration: Milliseconds)
+    func didArchiveLog(through index: LogIndex)
     func retainLog(for member: ReplicaID)
     func claimCheckpoint(at index: LogIndex) -> (any ReadSnapshot)?
     func expireCheckpoints()

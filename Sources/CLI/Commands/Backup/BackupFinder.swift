@@ -113,7 +113,10 @@ struct BackupFinder {
     }
 
     /// The named backup, or the newest of this cluster. It never falls back to an older one.
-    func newest() throws -> Found {
+    ///
+    /// - Parameter mayBeMissing: takes the newest that has its files instead.
+    func newest(mayBeMissing: Bool = false) throws -> Found {
+        let (found, scheduled) = mayBeMissing ? (found.filter(\.backup.hasFiles), []) : (found, scheduled)
         let own = found.filter { (try? $0.backup.location.parent())?.name == registry?.backupDirectoryName }
         if isDefault, own.isEmpty, scheduled.isEmpty,
             let others = BackupLayout.choices(among: found.map(\.backup.location))
@@ -156,6 +159,29 @@ struct BackupFinder {
             } catch { note("warning: the schedule has not recorded the result: \(error.message)") }
         }
         return verdict
+    }
+
+    /// The archived logs beside these backups, each read where its newest backup was found.
+    func logs(beside backups: [Found], verifies: Bool) async throws -> [LogReport] {
+        let readers = try Dictionary(backups.map { (try $0.backup.location.parent(), $0.host) }) { $1 }
+        var reports: [LogReport] = []
+        for (directory, host) in readers.sorted(by: { $0.key.description < $1.key.description })
+        where directory.name.hasPrefix(BackupLayout.clusterPrefix) {
+            do {
+                if let host {
+                    reports += try await [run(.reportLog(verifies: verifies), on: host, at: directory).log].compactMap(
+                        \.self)
+                } else {
+                    let log = try ArchivedLog(in: directory, BackupStaging())
+                    reports.append(try verifies ? log.verify() : log.report)
+                }
+            } catch let error as ClientError where error.code == .invalidArgument {
+                // The host runs a release without an archived log.
+            } catch  where !verifies {
+                note(TerminalText.line("warning: cannot read the archived log in \(directory): \(error)"))
+            }
+        }
+        return reports.filter { $0.segments > 0 }
     }
 
     /// Runs a task on one host.

@@ -3,6 +3,7 @@ import FlotillaBackup
 import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaPlacement
+import FlotillaSharding
 
 /// One backup in the output of `backup list` and `backup now`.
 struct BackupRow: Encodable {
@@ -37,9 +38,20 @@ struct BackupRow: Encodable {
     }
 }
 
+extension LogReport {
+    var text: String {
+        let lines =
+            windows.map { "restorable: \($0.text)" + ($0.endedBy.map { "; it ends because \($0)" } ?? "") }
+            + (windows.isEmpty ? ["no time is restorable until the next backup"] : [])
+            + damage.filter { problem in !windows.contains { $0.endedBy == problem } }
+        let size = "\(segments) \(segments == 1 ? "segment" : "segments"), \(humanBytes(bytes))"
+        return "archived log in \(location): \(size)\n" + lines.map { "  \($0)\n" }.joined()
+    }
+}
+
 struct BackupListCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
-        commandName: "list", abstract: "List the backups that a target holds now.",
+        commandName: "list", abstract: "List the backups and the restore windows that a target holds now.",
         discussion: """
             The hosts read the target, so the command needs no access to it. Without a running cluster, give a location \
             that this machine can read.
@@ -47,6 +59,11 @@ struct BackupListCommand: AsyncParsableCommand {
             Example:
               flotilla backup list s3://backups/flotilla
             """)
+
+    private struct Output: Encodable {
+        let backups: [BackupRow]
+        let logs: [LogReport]?
+    }
 
     @OptionGroup var place: BackupLocationArgument
     @OptionGroup var cluster: ClusterOptions
@@ -62,8 +79,10 @@ struct BackupListCommand: AsyncParsableCommand {
         let rows = backups.sorted { BackupFinder.order(of: $0.location) < BackupFinder.order(of: $1.location) }.map {
             BackupRow($0, runs[$0.location])
         }
-        if cluster.format == .json { return try writeJSON(["backups": rows]) }
+        let logs = try await finder.logs(beside: finder.found, verifies: false)
+        if cluster.format == .json { return try writeJSON(Output(backups: rows, logs: logs.isEmpty ? nil : logs)) }
         if rows.isEmpty { return note("there are no backups at \(finder.location)") }
         try BackupRow.write(rows)
+        for log in logs { try StandardOutput.write(TerminalText.escape(Array("\n\(log.text)".utf8), keepsLines: true)) }
     }
 }

@@ -7,6 +7,7 @@ import FlotillaDataModel
 import FlotillaHost
 import FlotillaInspect
 import FlotillaInspectCommands
+import FlotillaLogArchive
 import FlotillaPlacement
 import FlotillaRestoreCommands
 import FoundationEssentials
@@ -21,6 +22,7 @@ struct BackupRestoreCommand: AsyncParsableCommand, RedisKeyCommand {
 
             Examples:
               flotilla backup restore --redis-db 0 --dry-run
+              flotilla backup restore --redis-db 0 --at "10m ago"
               flotilla backup restore --only-prefix users/ --prefix old/
             """)
 
@@ -39,9 +41,11 @@ struct BackupRestoreCommand: AsyncParsableCommand, RedisKeyCommand {
     private enum Outcome: Codable {
         case restored(IntoSummary)
         case unreadable(cause: String)
+        indirect case replayed(Outcome, notes: [String])
     }
 
     @OptionGroup var place: BackupLocationArgument
+    @OptionGroup var time: RestorePointOption
     @OptionGroup var redis: RedisDatabaseOption
     @Option(help: "Restore only keys with this prefix (\\xNN escapes a byte).") var onlyPrefix: String?
     @Option(help: "Prefix to add to every key. A Redis key stays in its database.") var prefix: String?
@@ -68,6 +72,7 @@ struct BackupRestoreCommand: AsyncParsableCommand, RedisKeyCommand {
     func run() async throws {
         if onHost, let location = try place.value { return try await writeJSON(restore(location)) }
         let finder = try await BackupFinder(place.value, cluster)
+        if let point = time.at { return try await restore(to: point, finder) }
         let found = try finder.newest()
         let location = found.backup.location
         note(
@@ -76,14 +81,32 @@ struct BackupRestoreCommand: AsyncParsableCommand, RedisKeyCommand {
         if found.backup.receipt.consistent == false {
             note("warning: the backup is inconsistent: \(ArchiveManifest.inconsistencyWarning)")
         }
-        switch try await restore(found, finder) {
+        try await report(restore(found, finder), of: found, finder)
+    }
+
+    /// The newest backup only tells where the log is. The replay chooses its own base.
+    private func restore(to point: RestorePoint, _ finder: BackupFinder) async throws {
+        var found = try finder.newest(mayBeMissing: true)
+        if found.backup.location != finder.location {
+            found.backup = StoredBackup(location: try found.backup.location.parent())
+        }
+        note("replaying the log to \(point.text)")
+        try await report(restore(found, finder), of: found, finder)
+    }
+
+    private func report(_ outcome: Outcome, of found: BackupFinder.Found, _ finder: BackupFinder) async throws {
+        let location = found.backup.location
+        switch outcome {
+        case .replayed(let outcome, let notes):
+            for text in notes { note(TerminalText.line(text)) }
+            try await report(outcome, of: found, finder)
         case .restored(let summary):
             if summary.keys == 0, !selection.onlyPrefix.isEmpty { throw noMatch(in: location, finder.registry) }
             if skipsRedisKeys(finder.registry) { note("--only-prefix selects Redis keys only with --redis-db N") }
             try write(summary, of: location)
         case .unreadable(let cause):
             // The fault may be in a downloaded copy, so the target is read again.
-            guard let damage = try await finder.verify(found).damage else {
+            guard time.at == nil, let damage = try await finder.verify(found).damage else {
                 throw BackupError(TerminalText.line(cause))
             }
             note(
@@ -103,8 +126,8 @@ struct BackupRestoreCommand: AsyncParsableCommand, RedisKeyCommand {
         if let onlyPrefix { text += " with the prefix \"\(TerminalText.line(onlyPrefix))\"" }
         if redis.database.isStandalone { text += " in Redis database \(redis.database.number)" }
         return BackupError(
-            "\(text); \(skipsRedisKeys(registry) ? "add --redis-db N for Redis keys, or " : "")name an earlier backup from "
-                + "`flotilla backup list`")
+            "\(text); \(skipsRedisKeys(registry) ? "add --redis-db N for Redis keys, or " : "")"
+                + (time.at == nil ? "name an earlier backup from `flotilla backup list`" : "give another time"))
     }
 
     private func restore(_ found: BackupFinder.Found, _ finder: BackupFinder) async throws -> Outcome {
@@ -124,7 +147,8 @@ struct BackupRestoreCommand: AsyncParsableCommand, RedisKeyCommand {
         }
         defer { signals.end() }
         do {
-            let json = try await finder.run(.restore(selection), on: host, at: found.backup.location).restored ?? ""
+            let action: BackupTask.Action = time.at.map { .restoreAt($0, selection) } ?? .restore(selection)
+            let json = try await finder.run(action, on: host, at: found.backup.location).restored ?? ""
             return try JSONDecoder().decode(Outcome.self, from: Data(json.utf8))
         } catch let error as ClientError where error.code == .unavailable && !dryRun {
             throw ClientError(.outcomeUnknown, "\(error.message); \(advice)")
@@ -132,7 +156,20 @@ struct BackupRestoreCommand: AsyncParsableCommand, RedisKeyCommand {
     }
 
     private func restore(_ location: BackupLocation) async throws -> Outcome {
-        let (archive, selection) = (try LocalArchive(location.description), selection)
+        guard let point = time.at else { return try await restore(LocalArchive(location.description)) }
+        let staging = BackupStaging()
+        let signals = SignalWatch { number in
+            staging.abandon()
+            note("flotilla: interrupted; repeat the command to restore the remaining keys")
+            Self.exit(withError: ExitCode(128 + number))
+        }
+        defer { signals.end() }
+        let archive = try LocalArchive(location.description, at: point, in: staging, takesLease: true)
+        return .replayed(try await restore(archive), notes: archive.notes)
+    }
+
+    private func restore(_ archive: LocalArchive) async throws -> Outcome {
+        let selection = selection
         defer { withExtendedLifetime(archive) {} }
         var request = IntoRequest(
             archive: archive.path, prefix: selection.prefix, onlyPrefix: selection.onlyPrefix, rate: rate,

@@ -11,7 +11,7 @@ struct BackupVerifyCommand: AsyncParsableCommand {
         commandName: "verify", abstract: "Read a backup back, and check every file. The default is the newest.",
         discussion: """
             Exit code 2 if the backup is damaged. The schedule records the result, and keeps another backup in place \
-            of a damaged one.
+            of a damaged one. Unless you name one backup, it also reads the whole archived log.
 
             Example:
               flotilla backup verify
@@ -22,6 +22,7 @@ struct BackupVerifyCommand: AsyncParsableCommand {
         let bytes: UInt64
         let consistent: Bool?
         let damage: String?
+        let log: LogReport?
     }
 
     @OptionGroup var place: BackupLocationArgument
@@ -32,15 +33,19 @@ struct BackupVerifyCommand: AsyncParsableCommand {
         let found = try finder.newest()
         let location = found.backup.location
         let verdict = try await finder.verify(found)
+        let log = finder.location == location ? nil : try await finder.logs(beside: [found], verifies: true).first
         if cluster.format == .json {
             try writeJSON(
-                Output(location: location, bytes: verdict.bytes, consistent: verdict.consistent, damage: verdict.damage)
+                Output(
+                    location: location, bytes: verdict.bytes, consistent: verdict.consistent, damage: verdict.damage,
+                    log: log)
             )
         } else {
             let good = "good; \(humanBytes(verdict.bytes)) read" + (verdict.consistent == false ? "; inconsistent" : "")
             try StandardOutput.writeLine(
                 TerminalText.line("\(location): \(verdict.damage.map { "damaged: \($0)" } ?? good)"))
+            if let log { try StandardOutput.write(TerminalText.escape(Array(log.text.utf8), keepsLines: true)) }
         }
-        if verdict.damage != nil { throw Exit.notFound }
+        if verdict.damage != nil || log?.damage.isEmpty == false { throw Exit.notFound }
     }
 }

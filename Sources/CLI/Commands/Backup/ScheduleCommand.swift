@@ -31,13 +31,19 @@ struct ScheduleCommand: AsyncParsableCommand {
     @Option(help: "Also keep the last backup of each of this many days (UTC) that have one.") var keepDaily: Int?
     @Option(help: "Also keep the last backup of each of this many weeks that have one.") var keepWeekly: Int?
     @Option(help: "An absolute path on the hosts, or s3://BUCKET/PREFIX.") var to: String?
+    @Flag(inversion: .prefixedNo, help: "Also archive the log, so that a restore can choose its time (default: off).")
+    var continuous: Bool?
     @OptionGroup var cluster: ClusterOptions
 
     private var seconds: UInt64? { every.map { $0.value.milliseconds / 1_000 } }
-    private var hasSettings: Bool { every != nil || keep != nil || to != nil || keepDaily != nil || keepWeekly != nil }
+    private var hasSettings: Bool {
+        every != nil || keep != nil || to != nil || keepDaily != nil || keepWeekly != nil || continuous != nil
+    }
 
     func validate() throws {
-        if let action, hasSettings { throw ValidationError("`\(action)` does not take --every, --keep or --to.") }
+        if let action, hasSettings {
+            throw ValidationError("`\(action)` does not take --every, --keep, --to or --continuous.")
+        }
         let range = BackupSchedule.Settings.everySecondsRange
         if let seconds, !range.contains(seconds) {
             throw ValidationError("--every takes \(range.lowerBound)s to \(range.upperBound / 3_600)h.")
@@ -61,6 +67,9 @@ struct ScheduleCommand: AsyncParsableCommand {
             let stored = registry.backup?.settings
             guard keepDaily ?? 0 == 0 || stored?.keepDaily != nil, keepWeekly ?? 0 == 0 || stored?.keepWeekly != nil
             else { throw BackupError("the controller has ignored --keep-daily and --keep-weekly; finish the upgrade") }
+            if continuous == true, stored?.continuous != true {
+                throw BackupError("the controller has ignored --continuous; finish the upgrade")
+            }
         }
         let output = try ScheduleOutput(registry, now: BackupSchedule.now)
         if cluster.format == .json { return try writeJSON(output) }
@@ -97,7 +106,7 @@ struct ScheduleCommand: AsyncParsableCommand {
                 let seconds = seconds ?? current?.everySeconds, let keep = keep ?? current?.keep
             else { throw ValidationError("A new schedule needs --every, --keep and --to.") }
             var settings = BackupSchedule.Settings(target: target, everySeconds: seconds, keep: keep)
-            (settings.keepDaily, settings.keepWeekly) = (keepDaily, keepWeekly)
+            (settings.keepDaily, settings.keepWeekly, settings.continuous) = (keepDaily, keepWeekly, continuous)
             return .set(settings, now: BackupSchedule.now)
         }
     }

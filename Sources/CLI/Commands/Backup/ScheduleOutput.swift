@@ -65,6 +65,7 @@ struct ScheduleOutput: Encodable {
         var text = "every \(interval) to \(schedule.target), keeping \(schedule.keep)"
         if let count = schedule.keepDaily { text += ", \(count) daily" }
         if let count = schedule.keepWeekly { text += ", \(count) weekly" }
+        if schedule.continuous == true { text += ", with the log" }
         text += paused ? "\npaused; continue with `flotilla backup schedule resume`\n" : "\n"
         if let problem = problem ?? lastFailure.map({ "the last backup failed: \($0)" }) { text += "\(problem)\n" }
         for warning in warnings { text += "warning: \(warning)\n" }

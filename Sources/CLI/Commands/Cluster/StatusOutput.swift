@@ -1,3 +1,4 @@
+import FlotillaBackup
 import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaHealth
@@ -46,6 +47,8 @@ struct StatusOutput: Encodable {
     private let backupSchedule: String?
     /// The schedule's newest verified backup that still exists.
     private let lastBackup: Backup?
+    /// The newest ones, as the archiving host has last read or extended them. Absent unless the log is archived.
+    private let restoreWindows: [RestoreWindow]?
     private let builds: [String]
     private let clusterVersion: ClusterVersion?
 
@@ -75,6 +78,7 @@ struct StatusOutput: Encodable {
         migratingShards = map.map { map in map.shardIDs.filter { map[$0].move != nil } }
         backupSchedule = registry.map { $0.backup.map { $0.isPaused ? "paused" : "active" } ?? "none" }
         lastBackup = registry.flatMap(Self.lastBackup)
+        restoreWindows = listing?.logArchive?.windows
         builds = Set(statuses.map(\.build)).sorted()
         clusterVersion = health.groups.compactMap { $0.leader?.status?.versions?.active }.min()
     }
@@ -101,10 +105,16 @@ struct StatusOutput: Encodable {
         let verdict = headline + "\n" + (problems + warnings).map(\.text).joined()
         guard data != nil || hosts != nil else { return verdict }
         let version = builds.joined(separator: " and ") + (clusterVersion.map { ", cluster version \($0)" } ?? "")
-        let rows = [
+        var rows = [
             ["Replicas", "\(readyReplicas) of \(replicas) ready"], ["Migrations", migrationsText],
-            ["Last backup", backupText], ["Version", version.isEmpty ? "unknown" : version],
+            ["Last backup", backupText],
         ]
+        if let restoreWindows {
+            rows +=
+                restoreWindows.isEmpty
+                ? [["Restorable", "no window yet"]] : restoreWindows.map { ["Restorable", $0.text] }
+        }
+        rows.append(["Version", version.isEmpty ? "unknown" : version])
         let summary = tableText(["Data", data.map { Self.text(of: $0) } ?? "unknown"], rows)
         return [verdict, hostsText, summary].filter { !$0.isEmpty }.joined(separator: "\n")
     }

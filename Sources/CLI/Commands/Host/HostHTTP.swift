@@ -4,6 +4,7 @@ import FlotillaHealth
 import FlotillaHost
 import FlotillaPlacement
 import FlotillaServer
+import FlotillaSharding
 import FlotillaTelemetry
 import Keyspace
 import Logging
@@ -59,7 +60,9 @@ struct HostHTTP: Sendable {
         for metric in registry.backup?.metrics(now: BackupSchedule.now) ?? [] {
             page.gauge(metric.name, metric.help, metric.value)
         }
-        guard let overview = try? await controller.hosts()?.overview else { return page.text }
+        guard let listing = try? await controller.hosts() else { return page.text }
+        for metric in listing.logArchive?.metrics ?? [] { page.gauge(metric.name, metric.help, metric.value) }
+        let overview = listing.overview
         for status in [HostOverview.Host.Status.up, .down, .dead, .draining, .drained, .removing] {
             let count = overview.hosts.count { $0.status == status }
             page.gauge("flotilla_hosts", "The cluster's hosts by status.", UInt64(count), [("status", status.rawValue)])

@@ -1,9 +1,11 @@
 import ArgumentParser
 import Client
 import FlotillaAuth
+import FlotillaBackup
 import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaHost
+import FlotillaLogArchive
 package import FlotillaPlacement
 
 extension HostRegistry.RedisMode: ExpressibleByArgument {}
@@ -31,6 +33,7 @@ struct InitCommand: AsyncParsableCommand {
     @Option(help: "Move the running cluster with these controllers, HOST:PORT,…, onto the hosts.") var adopt: String?
     @Option(help: "Restore this backup, or the newest of a schedule: a path on the hosts, or s3://BUCKET/PREFIX.")
     var from: String?
+    @OptionGroup var time: RestorePointOption
     @Flag(help: "If the cluster exists, keep its settings, wait until it serves, and exit with 0.")
     var ifNeeded: Bool = false
 
@@ -48,6 +51,7 @@ struct InitCommand: AsyncParsableCommand {
             _ = try BackupLocation(from, option: "--from")
             if adopt != nil || shards != nil { throw ValidationError("--from does not go with --adopt or --shards.") }
         }
+        if time.at != nil, from == nil { throw ValidationError("--at needs --from with a schedule's target.") }
         guard let adopt else { return }
         _ = try addressList(adopt, "--adopt")
         if shards != nil { throw ValidationError("An adopted cluster keeps its shards; omit --shards.") }
@@ -60,11 +64,13 @@ struct InitCommand: AsyncParsableCommand {
         if enableAuth, !cluster.security.usesTLS {
             throw ValidationError("--enable-auth needs a client certificate; give --certs-dir.")
         }
+        var request = request
+        if let point = time.at, let target = request.from { request.from = try await replay(target, to: point) }
         if let location = request.from { note("verifying and restoring \(location)") }
         if enableAuth {
             note("if init is interrupted, finish with `flotilla user add NAME` and `flotilla auth enable`")
         }
-        let response = try await initialize()
+        let response = from != nil && request.from == nil ? nil : try await initialize(request)
         let listing = try await waitUntilReady(after: response)
         guard response != nil else {
             // An earlier run may have been interrupted before this step.
@@ -74,7 +80,10 @@ struct InitCommand: AsyncParsableCommand {
         }
         if adopt != nil { note("point all clients at the hosts, then run `flotilla host resume --wait`") }
         if let source = listing.registry.restoreSource {
-            note("restored \(source.location), taken at \(timeText(source.createdAt))")
+            note(
+                time.at == nil
+                    ? "restored \(source.location), taken at \(timeText(source.createdAt))"
+                    : "restored the state at \(LogTime.text(source.createdAt)); you can now delete \(source.location)")
             if let warning = source.warning { note("warning: the backup is inconsistent: \(warning)") }
             if listing.registry.backup != nil { note("backups are paused; run `flotilla backup schedule resume`") }
         }
@@ -83,9 +92,34 @@ struct InitCommand: AsyncParsableCommand {
         if adopt == nil { note("the cluster accepts requests") }
     }
 
+    /// Has the first endpoint that finds the target write the state at a point as a backup.
+    ///
     /// Returns `nil` if --if-needed finds an existing cluster.
-    private func initialize() async throws -> InitResponse? {
-        let (client, request) = (cluster.makeStatusClient(), request)
+    private func replay(_ target: BackupLocation, to point: RestorePoint) async throws -> BackupLocation? {
+        note("replaying the log to \(point.text)")
+        let deadline = ContinuousClock.now + .seconds(min(cluster.timeout, ArgumentLimits.waitSecondsMax))
+        var addresses = cluster.addresses[...]
+        while let address = addresses.first {
+            do {
+                let response = try await BackupTask(.replay(point), at: target).send(
+                    to: address, by: cluster.makeStatusClient())
+                if let problem = response.problem { throw BackupError(TerminalText.line("\(address): \(problem)")) }
+                for text in response.notes ?? [] { note(TerminalText.line(text)) }
+                if let backup = response.backups?.first { return backup.location }
+                addresses.removeFirst()
+            } catch let error as ClientError {
+                if ifNeeded, InitSurvey.isAlreadyInitialized(error.message) { return nil }
+                guard error.code == .unavailable, .now < deadline else { throw error }
+                try await Task.sleep(for: .milliseconds(200))
+            }
+        }
+        throw BackupError(
+            "no host in --endpoints finds a backup at \(target); give a schedule's target, and a host that can read it")
+    }
+
+    /// Returns `nil` if --if-needed finds an existing cluster.
+    private func initialize(_ request: InitRequest) async throws -> InitResponse? {
+        let client = cluster.makeStatusClient()
         let timeout = Duration.seconds(min(cluster.timeout, ArgumentLimits.waitSecondsMax))
         let deadline = ContinuousClock.now + timeout
         while true {

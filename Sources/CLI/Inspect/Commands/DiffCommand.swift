@@ -3,6 +3,7 @@ internal import FlotillaBackup
 internal import FlotillaCommandSupport
 internal import FlotillaDataModel
 internal import FlotillaInspect
+internal import FlotillaLogArchive
 
 /// `flotilla snapshot diff`.
 public struct DiffCommand: ReadingCommand {
@@ -18,6 +19,11 @@ public struct DiffCommand: ReadingCommand {
     @Argument(help: "A snapshot, a backup, or a stopped node's directory.", transform: LocalArchive.argument)
     var a: String
     @Argument(help: "The store to compare it with.", transform: LocalArchive.argument) var b: String
+    @Option(
+        help: ArgumentHelp(
+            "Replay A's archived log to this time, as in `snapshot get`. A second one is for B.", valueName: "time"),
+        transform: RestorePoint.parse)
+    var at: [RestorePoint] = []
     @OptionGroup var selected: SelectionOptions
     @OptionGroup var redis: RedisDatabaseOption
     @Option(help: "Maximum number of differing keys to list; all are counted.") var limit = 100
@@ -28,6 +34,7 @@ public struct DiffCommand: ReadingCommand {
     public init() {}
 
     public func validate() throws {
+        if at.count > 2 { throw ValidationError("Give --at once for A, or twice for A and B.") }
         try require("--limit", limit, atLeast: 0)
         _ = try selected.selection(hex, in: redis.database)
     }
@@ -45,8 +52,8 @@ public struct DiffCommand: ReadingCommand {
 
     func read(_ worker: Worker) throws {
         let selection = try selected.selection(hex, in: redis.database)
-        let storeA = try worker.open(a)
-        let storeB = try worker.open(b)
+        let storeA = try worker.open(a, at: at.first)
+        let storeB = try worker.open(b, at: at.dropFirst().first)
         worker.expect(bytes: storeA.bytesEstimate + storeB.bytesEstimate)
         var listed: [Difference] = []
         let report = try DiffReport.read(storeA, storeB, selection, worker.progress) { difference in

@@ -42,7 +42,7 @@ public struct DumpCommand: ReadingCommand {
 
     func read(_ worker: Worker) throws {
         let selection = try selected.selection(hex, in: redis.database)
-        let store = try worker.open(place.path)
+        let store = try worker.open(place)
         for group in try store.groups(selection.gid) where !acceptDamage {
             guard let quarantine = try group.quarantine(), quarantine.affects(selection.shard) else { continue }
             throw quarantine.refusal(

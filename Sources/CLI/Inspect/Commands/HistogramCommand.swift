@@ -27,7 +27,7 @@ public struct HistogramCommand: ReadingCommand {
 
     func read(_ worker: Worker) throws {
         let selection = try selected.selection(hex, in: redis.database)
-        let store = try worker.open(place.path)
+        let store = try worker.open(place)
         var report = Report()
         for shard in try worker.shards(of: store, selection) {
             try shard.scanSizes(filtered.filter(selected, hex, in: redis.database), worker.progress) {

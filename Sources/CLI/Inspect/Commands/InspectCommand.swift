@@ -40,7 +40,7 @@ public struct InspectCommand: ReadingCommand {
     public func run() throws { try supervise() }
 
     func read(_ worker: Worker) throws {
-        let store = try worker.open(place.path)
+        let store = try worker.open(place)
         if let html {
             guard !InspectFiles.isInside(html, store.path) else {
                 throw Failure("\(html) is inside \(store.path); write the report elsewhere")

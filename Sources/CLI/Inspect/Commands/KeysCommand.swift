@@ -25,7 +25,7 @@ public struct KeysCommand: ReadingCommand {
 
     func read(_ worker: Worker) throws {
         let filter = try options.filtered.filter(options.selected, options.hex, in: database)
-        let store = try worker.open(options.place.path)
+        let store = try worker.open(options.place)
         var left = options.limit ?? .max
         var failure: (any Error)?
         for shard in try worker.shards(of: store, options.selected.selection(options.hex, in: database)) where left > 0

@@ -1,4 +1,5 @@
 public import ArgumentParser
+internal import FlotillaBackup
 internal import FlotillaCommandSupport
 internal import FlotillaInspect
 internal import Keyspace
@@ -6,13 +7,24 @@ internal import Keyspace
 /// `flotilla snapshot log`.
 public struct LogCommand: ReadingCommand {
     public static let configuration = CommandConfiguration(
-        commandName: "log", abstract: "Show the decoded entries of a group's Raft log.",
-        discussion: "Requires a stopped node's directory. Snapshots and backups contain no log.")
+        commandName: "log", abstract: "List the writes in an archived log, or the entries of a replica's Raft log.",
+        discussion: """
+            Give a write's position to --at, to get the state just before it. A listed write may have had no effect, \
+            for example because its condition failed. For a replica's directory, it prints every entry unless an \
+            option selects writes.
 
-    @OptionGroup var place: PathArgument
+            Example:
+              flotilla snapshot log /var/backups/flotilla --command flushall --since "1h ago"
+            """)
+
+    @Argument(
+        help: "The target of a continuous schedule, or a stopped replica's directory; a path or an s3:// URL.",
+        transform: LocalArchive.argument)
+    var path: String
+    @OptionGroup var writes: WriteOptions
     @Option(help: "Start at this log index.") var from: UInt64 = 0
     @Option(help: "Stop after this log index (default: the end of the log).") var to: UInt64?
-    @Option(help: "The group, if the directory holds several.") var group: GroupID?
+    @Option(help: "Only this group.") var group: GroupID?
     @OptionGroup var hex: HexOption
     @OptionGroup var format: FormatOption
     @OptionGroup var limits: ReadingLimits
@@ -21,18 +33,31 @@ public struct LogCommand: ReadingCommand {
 
     public func validate() throws {
         if let to, from > to { throw ValidationError("--from \(from) is greater than --to \(to).") }
+        _ = try writes.filter(hex)
     }
 
     public func run() throws { try supervise() }
 
     func read(_ worker: Worker) throws {
-        let store = try worker.open(place.path)
+        var listing = try WriteListing(self, worker)
+        if let times = writes.timesText { worker.note("flotilla: listing the writes \(times)") }
+        if LocalArchive.isRemote(path) || LocalArchive.isTarget(path) {
+            do {
+                return try listing.print(ArchivedLog.open(path, BackupStaging(), heartbeat: worker.heartbeat))
+            } catch let error
+                as BackupError
+            {
+                throw Failure(error.description)
+            }
+        }
+        let store = try worker.open(path)
         let groups = try store.groups(group)
         guard groups.count < 2 else {
             let gids = groups.map { "\($0.gid)" }.joined(separator: ", ")
-            throw Failure("\(place.path) holds several groups; choose one with --group: \(gids)")
+            throw Failure("\(path) holds several groups; choose one with --group: \(gids)")
         }
-        guard let group = groups.first else { throw Failure("\(place.path) holds no group") }
+        guard let group = groups.first else { throw Failure("\(path) holds no group") }
+        if writes.isGiven, !store.isSealed { return try listing.print(group, shardCount: store.shardCount()) }
         var isFirst = true
         var failure: (any Error)?
         try EntryReport.scan(group, from: from, through: to ?? .max, worker.progress) { entry in

@@ -32,4 +32,5 @@ struct PathArgument: ParsableArguments {
         help: "A snapshot, a backup, or the directory of a stopped node or a copy of one; a path or an s3:// URL.",
         transform: LocalArchive.argument)
     var path: String
+    @OptionGroup var time: RestorePointOption
 }

@@ -37,7 +37,7 @@ public struct ScanCommand: ReadingCommand {
     func read(_ worker: Worker) throws {
         let (hex, isJSON) = (options.hex, options.format.isJSON)
         let filter = try options.filtered.filter(options.selected, hex, in: database)
-        let store = try worker.open(options.place.path)
+        let store = try worker.open(options.place)
         var left = options.limit ?? .max
         for shard in try worker.shards(of: store, options.selected.selection(hex, in: database)) where left > 0 {
             try shard.show(filter, worker) { stored, record, buffer in
@@ -137,7 +137,7 @@ public struct GetCommand: ReadingCommand {
         let stored = redis.database.storedKey(bytes)
         var selection = RecordSelection()
         selection.gid = group
-        let store = try worker.open(place.path)
+        let store = try worker.open(place)
         guard let (shard, record) = try store.get(stored, selection) else {
             worker.note("flotilla: \(place.path) holds no key \(hex.text(bytes))")
             worker.suggestDatabase(in: store, selected: redis.database)

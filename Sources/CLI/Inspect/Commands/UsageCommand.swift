@@ -49,7 +49,7 @@ struct UsageCommand: ReadingCommand {
         (options.top, options.order) = (top, sort == .bytes ? .bytes : .keys)
         // Programs expect literal prefixes.
         options.foldsIDs = levels.foldIds ?? !format.isJSON
-        let stores = try [place.path, since].compactMap { try $0.map(worker.open) }
+        let stores = try [worker.open(place)] + (since.map { [try worker.open($0)] } ?? [])
         defer { withExtendedLifetime(stores) {} }
         worker.expect(bytes: stores.reduce(0) { $0 + $1.bytesEstimate })
         if stores.count == 2 { try warnIfIncomparable(stores[0], stores[1], selection, worker) }

@@ -58,7 +58,7 @@ public struct VerifyCommand: ReadingCommand {
 
     func read(_ worker: Worker) throws {
         worker.expect(bytes: 0)
-        let archive = try worker.fetch(place.path)
+        let archive = try worker.fetch(place.path, at: place.time.at)
         func withOrigin(_ finding: VerifyReport.Finding) -> VerifyReport.Finding {
             .init(place: archive.describe(finding.place), problem: archive.describe(finding.problem))
         }

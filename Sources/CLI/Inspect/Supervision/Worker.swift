@@ -3,6 +3,7 @@ internal import FlotillaBackup
 internal import FlotillaCommandSupport
 internal import FlotillaDataModel
 internal import FlotillaInspect
+internal import FlotillaLogArchive
 internal import FoundationEssentials
 internal import Glibc
 
@@ -102,18 +103,26 @@ final class Worker {
     /// Names URLs in place of their downloaded copies.
     func withOrigins(_ text: String) -> String { archives.reduce(text) { $1.describe($0) } }
 
-    /// Downloads an archive in S3. The supervisor deletes it with the scratch directory.
-    func fetch(_ path: String) throws(EngineError) -> LocalArchive {
-        do {
-            let archive = try LocalArchive(path) { [pipe] in pipe.send(WorkerMessage()) }
+    /// Shows the supervisor that a download or a replay advances.
+    var heartbeat: () -> Void { { [pipe] in pipe.send(WorkerMessage()) } }
+
+    /// Downloads an archive in S3, or replays a log. The supervisor deletes the files with the scratch directory.
+    func fetch(_ path: String, at point: RestorePoint? = nil) throws(EngineError) -> LocalArchive {
+        do throws(BackupError) {
+            if let point { note("flotilla: replaying the log to \(point.text)") }
+            let archive =
+                if let point { try LocalArchive(path, at: point, takesLease: false, heartbeat: heartbeat) } else {
+                    try LocalArchive(path, heartbeat: heartbeat)
+                }
+            for text in archive.notes { note("flotilla: \(text)") }
             archives.append(archive)
             return archive
         } catch { throw .mismatch(error.description) }
     }
 
     /// Opens a store; the error beside a running server names what to do instead.
-    func open(_ path: String) throws(EngineError) -> InspectedStore {
-        let archive = try fetch(path)
+    func open(_ path: String, at point: RestorePoint? = nil) throws(EngineError) -> InspectedStore {
+        let archive = try fetch(path, at: point)
         paths.append(archive.origin ?? path)
         send(WorkerMessage(source: source))
         let store = try InspectedStore(archive.path, progress, origin: archive.origin)
@@ -121,6 +130,8 @@ final class Worker {
         expect(bytes: store.bytesEstimate)
         return store
     }
+
+    func open(_ place: PathArgument) throws(EngineError) -> InspectedStore { try open(place.path, at: place.time.at) }
 
     /// For an empty result: Redis clients do not see the prefix of a standalone database.
     func suggestDatabase(in store: InspectedStore, selected: RedisDatabase) {

@@ -105,6 +105,8 @@ package struct CallRule: Sendable {
         "Hosts/ReplicaMetrics": node,
         "Hosts/ReplicaReadiness": node,
 
+        "Log/Read": node,
+
         "Relay/Deliver": node,
         "Relay/CountSubscribers": node,
         "Relay/SyncNotifications": node,

@@ -65,8 +65,9 @@ struct KeyScanner {
         if forwards {
             return try await forEachPage(of: shards()) { keys in
                 try beginStep()
-                // The silent command needs cluster version 4, as notifications do.
-                if service.notifier.flags.isEmpty {
+                // Only the second form is silent, and shows as a flush in the log. Earlier releases use it from
+                // cluster version 4 on, as notifications do.
+                if service.notifier.flags.isEmpty, !service.pipeline.supports(.continuousBackups) {
                     _ = try await run(.delete(), on: keys)
                 } else {
                     _ = try await run(keys.map { Transaction([TypedCommand(.flushKey, [$0])]) })

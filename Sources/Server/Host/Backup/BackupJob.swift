@@ -1,6 +1,7 @@
 internal import Engines
 internal import FlotillaBackup
 internal import FlotillaCommandSupport
+internal import FlotillaLogArchive
 internal import FlotillaPlacement
 internal import FlotillaServer
 internal import FoundationEssentials
@@ -13,7 +14,8 @@ struct BackupJob: Codable, Sendable {
         /// Creates, stores and verifies a backup. Returns a `BackupReceipt`.
         case create(clientArguments: [String])
         /// Deletes the backup, unless it has other lease files than these. Returns a `BackupDeletion`.
-        case delete(lapsedLeases: Set<String>)
+        /// With the numbers of the kept backups, it also deletes the log that they do not need.
+        case delete(lapsedLeases: Set<String>, kept: Set<UInt64>? = nil)
         /// Returns the `StoredBackup`s at the location.
         case list(readsReceipts: Bool)
         /// Returns a `TargetListing` of the target.
@@ -23,10 +25,18 @@ struct BackupJob: Codable, Sendable {
         /// Returns a `BackupVerdict`.
         case verify
         /// Runs `flotilla backup restore`, and returns its output.
-        case restoreKeys(arguments: [String])
+        case restoreKeys(arguments: [String], at: RestorePoint? = nil)
         /// Verifies these groups' files, and that the engine may hold them. Returns a `BackupSummary`.
         case inspect(groups: [GroupID], engine: EngineName)
         case restore(ReplicaRestore)
+        /// Returns a `LogSurvey` of a cluster's directory.
+        case surveyLog(knownTip: SegmentName?)
+        /// Uploads the segment from a local directory.
+        case storeSegment(SegmentName, directory: String, host: HostID)
+        /// Returns the `LogReport` of a cluster's directory.
+        case reportLog(verifies: Bool)
+        /// Writes the state at a point as a backup. Returns notes for the user.
+        case replay(RestorePoint, into: BackupLocation)
     }
 
     private static let outputBytesMax: Int = 3 << 20
@@ -44,8 +54,10 @@ struct BackupJob: Codable, Sendable {
     private var timeLimit: Duration {
         switch operation {
         case .list(readsReceipts: false), .survey, .probe: .seconds(30)
-        case .list, .delete: .seconds(600)
-        case .create, .inspect, .restore, .verify, .restoreKeys: BackupWorker.timeLimit
+        case .storeSegment: .seconds(120)
+        case .surveyLog: .seconds(300)
+        case .list, .delete, .reportLog(verifies: false): .seconds(600)
+        case .create, .inspect, .restore, .verify, .restoreKeys, .reportLog, .replay: BackupWorker.timeLimit
         }
     }
 

@@ -184,8 +184,11 @@ actor BackupRunner {
 
     private func delete(_ run: BackupSchedule.Run, in registry: HostRegistry) async {
         await cleanUp(run, "delete an obsolete backup") {
+            // Other hosts' backups may be in directories that this host does not share.
+            let kept = registry.backup?.backups.filter { $0.host == host || $0.isMissing == true }.map(\.number) ?? []
             let job = try job(
-                .delete(lapsedLeases: timer.lapsedLeases(of: run, uptime: uptime)), for: run, in: registry)
+                .delete(lapsedLeases: timer.lapsedLeases(of: run, uptime: uptime), kept: Set(kept)), for: run,
+                in: registry)
             switch try await execute(job, returning: BackupDeletion.self) {
             case .leased(let files):
                 if timer.postponeDeletion(of: run, for: files, uptime: uptime) {

@@ -1,6 +1,7 @@
 package import Client
 package import FlotillaBackup
 internal import FlotillaInspect
+package import FlotillaLogArchive
 package import FlotillaPlacement
 internal import FlotillaServer
 internal import Keyspace
@@ -15,6 +16,13 @@ package struct BackupTask: Codable, Sendable {
         case list
         case verify
         case restore(KeyRestore)
+
+        // Since release 0.5.0. Earlier hosts refuse a new case, but would ignore a new field.
+
+        case restoreAt(RestorePoint, KeyRestore)
+        case reportLog(verifies: Bool)
+        /// For `init --from`: writes the state at a point as a backup, beside the others.
+        case replay(RestorePoint)
     }
 
     package struct KeyRestore: Codable, Sendable {
@@ -43,13 +51,15 @@ package struct BackupTask: Codable, Sendable {
         /// The JSON output of the restore.
         package var restored: String?
         package var problem: String?
+        package var log: LogReport?
+        package var notes: [String]?
 
         package init(
             marker: String? = nil, backups: [StoredBackup]? = nil, verdict: BackupVerdict? = nil,
-            restored: String? = nil, problem: String? = nil
+            restored: String? = nil, problem: String? = nil, log: LogReport? = nil, notes: [String]? = nil
         ) {
             (self.marker, self.backups, self.verdict) = (marker, backups, verdict)
-            (self.restored, self.problem) = (restored, problem)
+            (self.restored, self.problem, self.log, self.notes) = (restored, problem, log, notes)
         }
     }
 
@@ -70,16 +80,45 @@ package struct BackupTask: Codable, Sendable {
     }
 
     func execute(on agent: HostAgent) async throws -> Response {
+        if case .replay(let point) = action {
+            guard await agent.registry == nil else { throw InitSurvey.alreadyInitialized(agent.options.address) }
+            return await counted { try await replay(to: point, in: agent.options.gateway.directory) }
+        }
         guard let registry = await agent.registry, !registry.clusterID.isEmpty else {
             throw KvError(.unavailable, "\(agent.options.address) has not joined a cluster yet")
         }
+        return await counted { try await execute(in: registry, host: agent.id, agent.options) }
+    }
+
+    private func counted(_ body: () async throws -> Response) async -> Response {
         let count = Self.running.add(1, ordering: .relaxed).newValue
         defer { Self.running.subtract(1, ordering: .relaxed) }
         guard count <= Self.runningMax else {
             return Response(problem: "it runs \(Self.runningMax) backup commands already; retry when one has ended")
         }
-        do { return try await execute(in: registry, host: agent.id, agent.options) } catch {
-            return Response(problem: "\(error)")
+        do { return try await body() } catch { return Response(problem: "\(error)") }
+    }
+
+    /// The response has neither a backup nor a problem if this host finds no backup at the location.
+    private func replay(to point: RestorePoint, in dataDirectory: String) async throws -> Response {
+        @Sendable func job(_ operation: BackupJob.Operation, at location: BackupLocation) -> BackupJob {
+            BackupJob(operation: operation, location: location, dataDirectory: dataDirectory)
+        }
+        let found = try await job(.list(readsReceipts: false), at: location).run(returning: [StoredBackup].self)
+        let directories = Set(try found.map { try $0.location.parent() })
+        guard let directory = directories.first else { return Response() }
+        guard directories.count == 1 else {
+            let choices = directories.map(\.description).sorted().prefix(10).joined(separator: ", ")
+            throw BackupError("there are backups of \(directories.count) clusters; name one of these: \(choices)")
+        }
+        let out = try directory.appending("\(randomID().prefix(8)).replayed")
+        do {
+            let notes = try await job(.replay(point, into: out), at: location).run(returning: [String].self)
+            return Response(backups: [StoredBackup(location: out)], notes: notes)
+        } catch {
+            _ = await Task { try await job(.delete(lapsedLeases: []), at: out).run(returning: BackupDeletion.self) }
+                .result
+            throw error
         }
     }
 
@@ -103,6 +142,13 @@ package struct BackupTask: Codable, Sendable {
         case .restore(let restore):
             let arguments = restore.arguments + options.clientArguments("--endpoints", in: registry)
             return Response(restored: try await run(.restoreKeys(arguments: arguments), at: location, in: scheduled))
+        case .restoreAt(let point, let restore):
+            let arguments = restore.arguments + options.clientArguments("--endpoints", in: registry)
+            return Response(
+                restored: try await run(.restoreKeys(arguments: arguments, at: point), at: location, in: scheduled))
+        case .reportLog(let verifies):
+            return Response(log: try await run(.reportLog(verifies: verifies), at: location, in: scheduled))
+        case .replay: throw InitSurvey.alreadyInitialized(options.address)
         case .create:
             let now = BackupSchedule.now
             let backup = try target.clusterDirectory.appending(

@@ -2,6 +2,7 @@ internal import Engines
 internal import FlotillaBackup
 internal import FlotillaCommandSupport
 internal import FlotillaInspect
+internal import FlotillaLogArchive
 internal import FlotillaPlacement
 internal import FlotillaSharding
 internal import FoundationEssentials
@@ -44,17 +45,33 @@ package struct BackupWorker {
         do {
             switch job.operation {
             case .create(let arguments): return try create(arguments)
-            case .delete(let lapsedLeases): return try delete(despite: lapsedLeases)
+            case .delete(let lapsedLeases, let kept): return try delete(despite: lapsedLeases, keeping: kept)
             case .list(let readsReceipts): return try store.list(readsReceipts: readsReceipts)
             case .survey, .probe:
                 let backups = try store.list(readsReceipts: false).filter(\.hasFiles)
                 return TargetListing(
                     marker: marker, numbers: backups.compactMap { BackupLayout.number(of: $0.location.name) })
             case .verify: return try store.verify()
-            case .restoreKeys(let arguments):
+            case .restoreKeys(let arguments, nil):
                 return try runFlotilla(["backup", "restore", store.download()] + arguments)
+            case .restoreKeys(let arguments, let point?):
+                let scratch = try staging.directory("child")
+                return try runFlotilla(
+                    ["backup", "restore", job.location.description, "--at", point.argument] + arguments,
+                    staging: scratch
+                ) { try staging.checkSpace(for: scratch) }
             case .inspect(let groups, let engine): return try inspect(groups, in: store, for: engine)
             case .restore(let restore): return try restore.execute(from: store)
+            case .surveyLog(let tip): return try ArchivedLog(in: job.location, staging).survey(knownTip: tip)
+            case .storeSegment(let name, let directory, let host):
+                guard let target = job.target else { throw BackupError("there is no backup schedule") }
+                try ArchivedLog.store(name, from: directory, in: target, by: host, staging)
+                return NoContent()
+            case .reportLog(let verifies):
+                let log = try ArchivedLog(in: job.location, staging)
+                return try verifies ? log.verify() : log.report
+            case .replay(let point, let out):
+                return try ArchivedLog.open(job.location.description, staging).replay(to: point, into: out)
             }
         } catch { throw BackupError(store.describe("\(error)")) }
     }
@@ -62,11 +79,12 @@ package struct BackupWorker {
     /// A host may restore from a target that it cannot write to, so a failure is ignored.
     private func takeLease() -> ReaderLease? {
         switch job.operation {
-        case .verify, .restoreKeys, .restore: try? ReaderLease.take(on: job.location.description, staging: staging)
+        case .verify, .restoreKeys(_, nil), .restore:
+            try? ReaderLease.take(on: job.location.description, staging: staging)
         // `init --from` restores these groups next, in other jobs.
         case .inspect(let groups, _) where !groups.isEmpty:
             try? ReaderLease.take(on: job.location.description, staging: staging, lingers: true)
-        case .create, .delete, .list, .survey, .probe, .inspect: nil
+        default: nil
         }
     }
 
@@ -80,10 +98,13 @@ package struct BackupWorker {
     }
 
     /// Returns the output.
-    private func runFlotilla(_ arguments: [String], check: () throws -> Void = {}) throws -> String {
+    private func runFlotilla(_ arguments: [String], staging scratch: String? = nil, check: () throws -> Void = {})
+        throws
+        -> String
+    {
         // A client's variables, such as FLOTILLA_USER, would replace the node's identity.
         var environment = ProcessInfo.processInfo.environment.filter { !$0.key.hasPrefix("FLOTILLA_") }
-        if job.location.bucketPath != nil { environment[BackupStaging.variable] = try staging.directory("child") }
+        environment[BackupStaging.variable] = try job.location.bucketPath == nil ? scratch : staging.directory("child")
         let flotilla = BackupTool(name: "flotilla", program: "/proc/self/exe", environment: environment)
         do { return try flotilla.run(arguments + ["-w", "json"], check: check).joined() } catch {
             throw BackupError(String("\(error)".trimmingPrefix("flotilla: ")))
@@ -109,7 +130,7 @@ package struct BackupWorker {
         return receipt
     }
 
-    private func delete(despite lapsedLeases: Set<String>) throws -> BackupDeletion {
+    private func delete(despite lapsedLeases: Set<String>, keeping kept: Set<UInt64>?) throws -> BackupDeletion {
         let (store, name) = (try job.location.parent().store(staging), job.location.name)
         let names = try store.names(in: "")
         let leases = BackupLeases.files(of: name, among: names)
@@ -118,6 +139,9 @@ package struct BackupWorker {
         if hasMarker { try store.delete(file: name + BackupLayout.markerSuffix) }
         if names.contains(name) { try store.delete(folder: name) }
         for lease in leases { try store.delete(file: lease) }
+        if let kept, names.contains(BackupLayout.logName) {
+            try ArchivedLog(in: store.location, staging).prune(expecting: kept)
+        }
         return .done(hadFiles: hasMarker || names.contains(name))
     }
 

@@ -80,4 +80,6 @@ struct ReportResponse: Codable, Sendable {
     var rejection: String?
     /// The addresses of hosts that have missed a report.
     var silent: [String] = []
+    /// The host is to archive the log. `nil` before release 0.5.0.
+    var archivesLog: Bool?
 }

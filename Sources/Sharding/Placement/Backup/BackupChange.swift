@@ -84,6 +84,7 @@ extension HostRegistry {
         var settings = new
         settings.keepDaily = (new.keepDaily ?? backup?.settings.keepDaily).flatMap { $0 == 0 ? nil : $0 }
         settings.keepWeekly = (new.keepWeekly ?? backup?.settings.keepWeekly).flatMap { $0 == 0 ? nil : $0 }
+        settings.continuous = (new.continuous ?? backup?.settings.continuous) == true ? true : nil
         if backup?.settings.target != settings.target { backup = BackupSchedule(settings, createdAt: now) }
         backup?.change(to: settings, readBackID: id)
     }

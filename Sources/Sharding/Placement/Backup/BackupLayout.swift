@@ -6,9 +6,12 @@ package import Keyspace
 ///     cluster-ID/TIME-NUMBER/           a backup
 ///     cluster-ID/TIME-NUMBER.verified   written after its verification, and deleted first
 ///     cluster-ID/TIME-NUMBER.lease-…    written by a reader, to delay the deletion; see `BackupLeases`
+///     cluster-ID/log/                   the archived log
+///     cluster-ID/TAG.replayed/          a backup that `init --from --at` has made from the log
 package enum BackupLayout {
     package static let clusterPrefix: String = "cluster-"
     package static let markerSuffix: String = ".verified"
+    package static let logName: String = "log"
     private static let choicesMax: Int = 10
 
     /// The names of the verified backups among the entries of a cluster's directory, oldest first.

@@ -6,6 +6,7 @@ package struct BackupProblem: Sendable, Equatable {
         case target
         case lost
         case inconsistent
+        case logLag, logGap
     }
 
     package let kind: Kind

@@ -15,6 +15,8 @@ package struct BackupSchedule: Sendable, Equatable, Codable {
         /// The days and weeks whose last backup is kept too. In a change, `nil` keeps the current value.
         package var keepDaily: Int?
         package var keepWeekly: Int?
+        /// The log is archived too. In a change, `nil` keeps the current value. Since cluster version 6.
+        package var continuous: Bool?
 
         package init(target: BackupLocation, everySeconds: UInt64, keep: Int) {
             (self.target, self.everySeconds, self.keep) = (target, everySeconds, keep)

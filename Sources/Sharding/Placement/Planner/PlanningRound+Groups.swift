@@ -43,6 +43,9 @@ extension PlanningRound {
         } else if let shard = planner.views[group.gid]?.leader.shards.first(where: { $0.state != .pulling })?.shard {
             wait(group.name, "it is not in the shard map, but still has shard \(shard); run `flotilla group check`")
             return true
+        } else if planner.archiving.needs(group.gid, absentFrom: map, now: now) {
+            note(group.name, "removing the group once its log is archived")
+            return true
         } else {
             // Only this replica's copy of the map may lack the group.
             guard let controller = registry[group: .controller], let view = planner.views[.controller],

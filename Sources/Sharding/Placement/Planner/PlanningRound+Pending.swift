@@ -253,10 +253,17 @@ extension PlanningRound {
         let healthy = view.healthy(others).count
         let isStuck = needsSpace(replica, view) || hasStalled(replica)
         return 2 * healthy > others.count && (healthy >= wanted || (isStuck && others.count >= wanted))
+            && (isStuck || !hasOnlyUnarchivedLog(replica, group))
+    }
+
+    private func hasOnlyUnarchivedLog(_ replica: ManagedReplica, _ group: ManagedGroup) -> Bool {
+        guard group.isJoined, let own = status(of: replica) else { return false }
+        return planner.archiving.needs(own, besides: group.members(except: replica).compactMap(status), now: now)
     }
 
     private mutating func explainStay(of replica: ManagedReplica, in group: ManagedGroup, _ view: GroupView) {
-        let text = "the replica on \(place(of: replica)) leaves once the others are ready"
+        let condition = hasOnlyUnarchivedLog(replica, group) ? "its log is archived" : "the others are ready"
+        let text = "the replica on \(place(of: replica)) leaves once \(condition)"
         guard needsSpace(replica, view) else { return note(group.name, text) }
         wait(group.name, "\(text); free disk space on \(place(of: replica)), so that it can confirm their data")
     }

@@ -58,6 +58,7 @@ package struct ReplicaPlanner: Sendable {
     /// The groups that still run although they have left the shard map.
     private var unmappedGroups: Set<GroupID> = []
     private(set) var balance: BalanceState = BalanceState()
+    package internal(set) var archiving: LogArchiving = LogArchiving()
     /// As in the latest round.
     private(set) var disks: HostDisks?
     /// The groups as the hosts must know them to size their replicas, and the first revision that had them.
@@ -72,6 +73,7 @@ package struct ReplicaPlanner: Sendable {
     package mutating func record(_ report: HostReport, now: UInt64) -> Bool {
         let previous = self.report(of: report.id, now: now) == nil ? nil : contacts[report.id]
         contacts[report.id] = Contact(report: report, time: now, upSince: previous?.upSince ?? now)
+        archiving.record(report, now: now)
         return previous?.report.replicas != report.replicas
     }
 
@@ -123,6 +125,7 @@ package struct ReplicaPlanner: Sendable {
     {
         let byGroup = Dictionary(grouping: statuses, by: \.gid)
         observe(registry, byGroup, now: now)
+        archiving.observe(registry, now: now)
         expireChecks(registry, map.map)
         var round = PlanningRound(self, registry, map, byGroup, now: now)
         if version.supports(.placementBySize) { round.plan.placement = ShardPlacement() }
