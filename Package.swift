@@ -337,7 +337,7 @@ var targets: [Target] = [
         dependencies: [
             "FlotillaTestTraits", "FlotillaDataModel", "Keyspace", "Bytes", "FlotillaInspect",
             "FlotillaInspectFixtures", "test-tool",
-            "EngineConformance", "FlotillaInspectCommands",
+            "EngineConformance", "FlotillaInspectCommands", "FlotillaBackup", "FlotillaLogArchive",
             "Engines",
             "RaftLog", "FlotillaSharding",
         ],
