@@ -120,7 +120,9 @@ package struct LogArchiver: Sendable {
             if surveys { try await adopt(environment.survey(knownTip: tip?.name)) }
             let hasMore = try await extend(isSurveyed: surveys)
             failingSince = nil
-            return hasMore ? start : start + timing.interval / (problem == nil ? 1 : 4)
+            // After a long round the next one starts earlier, so that a write is stored within the interval.
+            let period = timing.interval / (problem == nil ? 1 : 4)
+            return hasMore ? start : start + period - min(period / 2, environment.now - start)
         } catch {
             (problem, failingSince, isSurveyDue) = ("cannot use the target: \(error)", failingSince ?? start, true)
             return start + timing.interval

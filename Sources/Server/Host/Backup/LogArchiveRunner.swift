@@ -65,8 +65,10 @@ struct LogArchiveRunner: Sendable {
             }
             dueAt = await archiver.step()
             guard !Task.isCancelled else { return }
-            let status = archiver.status
+            var status = archiver.status
             await agent.publish(Report(status: status))
+            // An election or a burst of writes delays a round briefly.
+            if status.failingMs == 0, status.lagMs ?? .max < 2 * timing.interval { status.problem = nil }
             if let gap = status.gap, gap != logged.gap { agent.log.warning("a restore window has ended: \(gap)") }
             if let problem = status.problem, logged.problem == nil {
                 agent.log.warning("archiving the log: \(problem)")
