@@ -5,9 +5,12 @@ internal import FlotillaPlacement
 internal import FoundationEssentials
 internal import Glibc
 internal import Keyspace
+internal import Synchronization
 
 /// Keeps a schedule from deleting a backup while this process reads it. `BackupLeases` has the rules.
 package final class ReaderLease: Sendable {
+    private static let active: Mutex<[String: ReaderLease]> = Mutex([:])
+
     private let backup: BackupLocation
     private let staging: BackupStaging
     private let ownsStaging: Bool
@@ -31,6 +34,7 @@ package final class ReaderLease: Sendable {
         let store = try backup.parent().store(lease.staging)
         try store.write(lease.file(0), [])
         try HostThread.detach(name: "backup lease") { lease.renewUntilEnd(lingers: lingers) }
+        active.withLock { $0[lease.reader] = lease }
         return lease
     }
 
@@ -51,11 +55,15 @@ package final class ReaderLease: Sendable {
 
     /// Releases the lease. If the target stalls, the lease lapses instead.
     package func end() {
+        guard Self.active.withLock({ $0.removeValue(forKey: reader) }) != nil else { return }
         ending.signal()
         _ = ended.wait(timeout: .now() + .milliseconds(Int(BackupLeases.renewInterval)))
         // The renewing thread may keep its reference until the process ends.
         if ownsStaging { staging.remove() }
     }
+
+    /// For a signal handler that ends the process.
+    package static func endAll() { for lease in active.withLock({ Array($0.values) }) { lease.end() } }
 
     private static func resolved(_ path: String) -> String? {
         guard let resolved = realpath(path, nil) else { return nil }

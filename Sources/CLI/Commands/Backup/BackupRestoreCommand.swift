@@ -159,6 +159,7 @@ struct BackupRestoreCommand: AsyncParsableCommand, RedisKeyCommand {
         guard let point = time.at else { return try await restore(LocalArchive(location.description)) }
         let staging = BackupStaging()
         let signals = SignalWatch { number in
+            ReaderLease.endAll()
             staging.abandon()
             note("flotilla: interrupted; repeat the command to restore the remaining keys")
             Self.exit(withError: ExitCode(128 + number))

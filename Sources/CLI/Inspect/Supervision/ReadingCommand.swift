@@ -54,7 +54,9 @@ extension ReadingCommand {
         switch end {
         case .exited(0): return
         case .exited(let code): throw ExitCode(code)
-        case .interrupted(let signal): throw ExitCode(128 + signal)
+        case .interrupted(let signal):
+            note("flotilla: interrupted")
+            throw ExitCode(128 + signal)
         case .crashed, .stalled:
             let source = supervisor.source.map { ", in \($0)" } ?? ""
             note("flotilla: damaged data: \(supervisor.problem(end)) (\(supervisor.stage))\(source)")
