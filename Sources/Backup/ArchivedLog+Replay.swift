@@ -71,7 +71,7 @@ extension ArchivedLog {
         let replay = try LogReplay(in: engine, progress: progress)
         var manifest = try load(base, into: replay, progress: progress)
         try replay.run(plan, to: point, read: reader(of: plan.segments))
-        let (stops, parts) = (replay.earlyStops, try replay.finish())
+        let (stops, parts) = (replay.earlyStops, try replay.finish(at: plan.time))
         (manifest.createdAtMs, manifest.consistent, manifest.groups) = (plan.time, nil, [])
         try ArchiveMaker.backUp(
             parts.map { ($0.gid, $0.header, $0.families) }, of: engine, as: manifest, to: path

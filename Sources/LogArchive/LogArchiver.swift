@@ -80,6 +80,8 @@ package struct LogArchiver: Sendable {
     private var missingSince: [GroupID: Milliseconds] = [:]
     private var problem: String?
     private var mapNumber: UInt64 = 0
+    /// The group whose time holds the window back, and its distance from the controller's.
+    private var slowClock: (gid: GroupID, behind: Milliseconds)?
 
     /// - Parameter schedule: `BackupSchedule.createdAt`.
     package init(_ environment: any LogEnvironment, clusterID: [UInt8], schedule: UInt64, timing: Timing = Timing()) {
@@ -107,6 +109,10 @@ package struct LogArchiver: Sendable {
         (status.windows, status.gap) = (windows.suffix(Self.windowsReported), gap ?? status.gap)
         (status.lagMs, status.failingMs) = (currentAt.map { now - $0 }, now - (failingSince ?? now))
         (status.problem, status.mapNumber) = (problem, mapNumber)
+        if let (gid, behind) = slowClock {
+            status.lagMs = status.lagMs.map { $0 + behind }
+            status.problem = problem ?? "the clock of group \(gid) is \(behind / 1_000) s behind the controller's"
+        }
         status.positions = tip?.cursors.compactMapValues(\.position?.index) ?? [:]
         return status
     }
@@ -175,7 +181,10 @@ package struct LogArchiver: Sendable {
                 return true
             }
         }
-        if round.isComplete { (currentAt, mapNumber) = (start, round.map?.number ?? 0) }
+        if round.isComplete {
+            (currentAt, mapNumber) = (start, round.map?.number ?? 0)
+            slowClock = round.slowestGroup.flatMap { $0.behind > timing.interval + environment.now - start ? $0 : nil }
+        }
         return round.hasMore
     }
 }

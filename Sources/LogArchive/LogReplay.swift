@@ -27,6 +27,8 @@ package final class LogReplay {
     private let progress: () throws -> Void
     private var groups: [GroupID: ReplayedGroup] = [:]
     private var activated: Set<ShardEpoch> = []
+    /// The epoch of each shard in the backup.
+    private var baseEpochs: [ShardID: UInt64] = [:]
 
     private var sortedGroups: [ReplayedGroup] { groups.sorted { $0.key < $1.key }.map(\.value) }
 
@@ -48,6 +50,8 @@ package final class LogReplay {
             BootstrapRecord(clusterID: [], gid: gid, membership: header.membership)
                 .write(restoring: header, families: loaded, to: layout, in: &batch)
         }
+        guard gid != .controller, let records = try groups[gid]?.read({ try $0.records() }) else { return }
+        baseEpochs.merge(records.filter { $0.value.state != .gone }.mapValues(\.epoch), uniquingKeysWith: max)
     }
 
     private func add(_ gid: GroupID, rows: (GroupLayout, inout WriteBatch) -> Void) throws {
@@ -92,7 +96,7 @@ package final class LogReplay {
         while true {
             let ready = try sortedGroups.filter { try $0.excluded == nil && resume($0) }
             let number = ready.reduce(unread) { min($0, $1.segment) }
-            guard number < segments.count else { return }
+            guard number < segments.count else { return try checkTargets() }
             let segment = try cached.take().flatMap { $0.name == segments[number] ? $0 : nil } ?? read(segments[number])
             cached = segment
             try progress()
@@ -102,6 +106,7 @@ package final class LogReplay {
                     let record = try BootstrapRecord(encoded: part.bootstrap)
                     try add(part.gid, rows: record.write)
                     groups[part.gid]?.segment = number
+                    groups[part.gid]?.mayPrecedeBase = true
                 }
             }
             for group in sortedGroups where group.segment == number && group.excluded == nil && group.wait == nil {
@@ -111,6 +116,19 @@ package final class LogReplay {
                 }
                 if group.wait == nil { group.segment += 1 }
             }
+        }
+    }
+
+    /// A group that leaves before the backup and joins again before the next round is in neither as a whole.
+    private func checkTargets() throws {
+        for group in sortedGroups {
+            guard case .activation(let move)? = group.wait,
+                case .frozen(let target, _)? = try group.read({ try $0.record(move.shard) })?.state,
+                groups[target] == nil
+            else { continue }
+            throw EngineError.mismatch(
+                "group \(target) has joined again after the backup, and its earlier log is not archived; restore a time "
+                    + "before it received shard \(move.shard), or after the next backup")
         }
     }
 
@@ -137,6 +155,7 @@ package final class LogReplay {
             throw SegmentDamage(name, "does not continue the log of \(group.layout.title) after entry \(start.index)")
         }
         var rest = all.drop { $0.index <= start.index }
+        if group.mayPrecedeBase { group.mayPrecedeBase = !rejectEarlierShards(in: &rest) }
         while let first = rest.first {
             if let move = collected(by: first, in: gid), !activated.contains(move), try group.hasFrozen(move),
                 includes(EntryPosition(gid: gid, index: first.index, time: max(group.applied.logTime, first.stamp)))
@@ -158,6 +177,21 @@ package final class LogReplay {
             group.excluded = excluded
             rest = excluded == nil ? rest.dropFirst(batch.count) : []
         }
+    }
+
+    /// Turns the arrival of a shard before the backup into a rejection. Returns whether a later arrival follows.
+    ///
+    /// A group that left before the backup is not in it, but its log may be archived later, or it may join again.
+    private func rejectEarlierShards(in entries: inout ArraySlice<Entry>) -> Bool {
+        for place in entries.indices where entries[place].kind == .command {
+            switch try? GroupCommand(encoded: entries[place].payload) {
+            case .adopt(let move, _)?, .activate(let move, _)?:
+                guard move.epoch <= baseEpochs[move.shard] ?? 0 else { return true }
+                entries[place].payload = GroupCommand.reject(move).encoded
+            default: continue
+            }
+        }
+        return false
     }
 
     private func collected(by entry: Entry, in gid: GroupID) -> ShardEpoch? {
@@ -192,8 +226,8 @@ package final class LogReplay {
         }
     }
 
-    /// Ends the migrations, and returns the groups of an ordinary backup, with the controller first.
-    package func finish() throws -> [Part] {
+    /// Ends the migrations, expires keys, and returns the groups of an ordinary backup, with the controller first.
+    package func finish(at time: Milliseconds) throws -> [Part] {
         var owners: [ShardID: (gid: GroupID, epoch: UInt64)] = [:]
         for group in sortedGroups where group.layout.gid != .controller {
             for move in try group.read({ try $0.undecided() }) { try group.apply(.reject(move)) }
@@ -203,6 +237,10 @@ package final class LogReplay {
                 let hasLeft = record.state == .gone || move.map(activated.contains) == true
                 if let move { try group.apply(hasLeft ? .collect(move) : .unfreeze(move)) }
                 if !hasLeft { owners[shard] = (group.layout.gid, max(record.epoch, move?.epoch ?? 0)) }
+            }
+            while try group.read({ try $0.hasExpiredKeys(at: max(time, group.applied.logTime)) }) {
+                try group.apply(.passTime, at: time)
+                try progress()
             }
         }
         var parts = try parts()

@@ -44,6 +44,16 @@ struct LogRound: Sendable {
     /// The segment has every write that was acknowledged before the round.
     var isComplete: Bool { gap == nil && map != nil && completed.isSuperset(of: segment.cursors.keys) }
 
+    /// The group with the earliest time, and its distance from the controller's.
+    var slowestGroup: (gid: GroupID, behind: Milliseconds)? {
+        guard let reference = segment.cursors[.controller]?.completeAt,
+            let (gid, cursor) = segment.cursors.min(by: {
+                ($0.value.completeAt, $0.key) < ($1.value.completeAt, $1.key)
+            })
+        else { return nil }
+        return (gid, reference - cursor.completeAt)
+    }
+
     mutating func run() async {
         await readController()
         let mapBefore = map

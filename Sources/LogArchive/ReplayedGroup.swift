@@ -22,6 +22,8 @@ final class ReplayedGroup {
     /// The segment with its next entry.
     var segment: Int = 0
     var wait: Wait?
+    /// It is not in the backup, and has received no shard since then.
+    var mayPrecedeBase: Bool = false
     /// The first entry beyond the restore point.
     var excluded: EntryPosition?
     private let engine: any StorageEngine
@@ -70,11 +72,11 @@ final class ReplayedGroup {
         return outcome.waitsFor
     }
 
-    /// Applies a command that is not in the log. Log time stays as it is.
-    func apply(_ command: GroupCommand) throws {
+    /// Applies a command that is not in the log. Log time advances only to the given time.
+    func apply(_ command: GroupCommand, at time: Milliseconds = 0) throws {
         let last = applied.position
         _ = try apply([
-            Entry(index: last.index + 1, term: last.term, kind: .command, stamp: 0, payload: command.encoded)
+            Entry(index: last.index + 1, term: last.term, kind: .command, stamp: time, payload: command.encoded)
         ])
     }
 

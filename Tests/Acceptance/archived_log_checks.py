@@ -250,8 +250,7 @@ def archived_log_follows_log_time_and_expires_with_its_backups(engine):
         def ttls(point):
             words = ["snapshot", "keys", target, "--redis-db", "0", "--ttl", "--at", rfc3339(point), "-w", "json"]
             rows = map(json.loads, cluster.run(*words).splitlines())
-            # The inspector lists an expired key, with a TTL of 0, until the log has its deletion.
-            return {row["key"]: row["remainingMilliseconds"] for row in rows if row["remainingMilliseconds"]}
+            return {row["key"]: row["remainingMilliseconds"] for row in rows}
 
         def back_up():
             cluster.run("backup", "now")
@@ -318,6 +317,7 @@ def archived_log_replay_leaves_no_files_after_a_full_disk_or_an_interrupt(engine
 
         def require_no_files(words):
             require(not list(scratch.iterdir()), f"{words[:2]} has left {list(scratch.iterdir())}")
+            require(not list(Path(target).glob("*/*.lease-*")), f"{words[:2]} has left a lease")
 
         mount("-t", "tmpfs", "-o", "size=1m", "tmpfs", scratch)
         try:
@@ -327,7 +327,6 @@ def archived_log_replay_leaves_no_files_after_a_full_disk_or_an_interrupt(engine
                 require_no_files(words)
         finally:
             subprocess.run(["umount", "--lazy", scratch], check=True)
-        require(not list(Path(target).glob("*/*.lease-*")), "a lease was left")
 
         for variable, words in commands.items():
             environment = cluster.environment({variable: str(scratch)})
@@ -343,8 +342,7 @@ def archived_log_replay_leaves_no_files_after_a_full_disk_or_an_interrupt(engine
                 finally:
                     replay.kill()
             require(replay.returncode == 130, f"{words[:2]}: exit {replay.returncode}: {error}")
-            # The inspector's commands report an interrupt only by their exit code.
-            require(words[0] == "snapshot" or "interrupted" in error, error)
+            require("interrupted" in error, error)
             require_no_files(words)
 
         require(cluster.get("key0") is None, "a failed restore has written")

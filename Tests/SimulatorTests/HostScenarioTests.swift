@@ -42,6 +42,18 @@ import Testing
         for count in counts { #expect(reports.contains { $0[keyPath: count] > 0 }) }
     }
 
+    @Test(.sweep) func theArchivedLogRestoresTheClientsHistory() {
+        var missing: [KeyPath<World.Report, Int>] = [\.basesReplayed, \.restoresInMigrations, \.logGaps, \.forced]
+        for seed in UInt64(3)...40 where seed <= 12 || !missing.isEmpty {
+            var options = World.Options(seed: seed)
+            _ = options.use(scenario: "archived-log")
+            let report = World.run(options)
+            #expect(report.violation == nil, "seed \(seed)")
+            missing.removeAll { report[keyPath: $0] > 0 }
+        }
+        #expect(missing.isEmpty)
+    }
+
     @Test(.sweep) func stalledVoterIsReplacedBesideUnverifiedSnapshots() {
         // Few seeds need the stalled voter for a verification.
         let reports = (Array(UInt64(1)...8) + [19]).map { seed in

@@ -328,6 +328,15 @@ public struct GroupReader {
         try firstEnd(in: family, from: KeyRows.keyEndRow(time.addingClamped(1), []), to: [KeyRows.keyEnd + 1])
     }
 
+    /// Whether a served shard stores a key that has expired by this log time.
+    package func hasExpiredKeys(at logTime: Milliseconds) throws(EngineError) -> Bool {
+        for (shard, record) in try records() where record.state == .serving {
+            guard let family = try family(shard), let end = try firstKeyEnd(in: family, after: 0) else { continue }
+            if end <= record.time(atLogTime: logTime) { return true }
+        }
+        return false
+    }
+
     private func firstEnd(
         in family: FamilyID, from lower: [UInt8], to upper: [UInt8]
     ) throws(EngineError) -> Milliseconds? {

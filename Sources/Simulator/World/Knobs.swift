@@ -99,8 +99,8 @@ struct Knobs {
         administratorPace = isHot ? 100 : pick([250, 600, 1_500])
         movePatience = pick([2_000, 20_000, 600_000])
         losesData =
-            !isHot && ahead.next() % 4 == 0 && !options.usesRedis && options.hosts == 0 && !options.takesCuts
-            && !options.archivesLog
+            !isHot && (ahead.next() % 4 == 0 || options.archivesLog) && !options.usesRedis && options.hosts == 0
+            && !options.takesCuts && (!options.archivesLog || options.seed % 6 == 2)
         copying.movesAtOnce = [1, 2, 4][Int(ahead.next() % 3)]
         hasLaggards = !isHot && ahead.next() % 3 == 0
     }

@@ -46,8 +46,8 @@ final class SimulatedArchive: @unchecked Sendable {
 ///
 /// At the end, each backup plus the log must equal the next backup, and restores must have the clients' writes.
 extension World {
-    private static let restoresPerWindow: Int = 6
-    private static let basesKept: Int = 6
+    private static let restoresPerWindow: Int = 8
+    private static let cutoversRestored: Int = 12
     /// Covers the clock tolerance, and the delay of the readings from which a leader derives its time.
     private static let clockError: UInt64 = 50
 
@@ -57,6 +57,10 @@ extension World {
         guard !isEnding else { return }
         queue.schedule(.hosts { try $0.runArchive() }, at: now + 100)
         if !isCalm, chance(1) { archive.downUntil = now + delay(3_000) }
+        if !isCalm, now < archive.downUntil, chance(2), let gid = groups.randomElement(using: &random)?.gid {
+            note(nil, "group \(gid) reaches its limit of unarchived log")
+            for node in groups[gid].nodes { nodes[node].shell?.driver.didArchiveLog(through: .max - 1) }
+        }
         let runs = archive.archiver.map { nodes[$0.node].isUp && nodes[$0.node].life == $0.life } == true
         if !runs || !isCalm && chance(3) { startArchiver() }
         if chance(archive.needsBase ? 30 : 4) { try takeBase() }
@@ -105,6 +109,14 @@ extension World {
                 nodes[$0].shell?.applied.position.index == last && !silentDamage.affects($0)
             }
             guard let node, let (header, contents) = try? nodes[node].shell?.snapshot() else { return }
+            // A real backup refuses a copy that a forced command has overruled.
+            let records = (nodes[node].shell as? SimulatedReplica<GroupMachine>)?.machine.shards ?? [:]
+            guard
+                gid == .controller
+                    || map.shardIDs.allSatisfy({
+                        records[$0]?.state ?? .gone == (map[$0].gid == gid ? .serving : .gone)
+                    })
+            else { return }
             copies[gid] = SimulatedArchive.Group(header: header, contents: contents)
         }
         let base = LogBase(
@@ -114,14 +126,7 @@ extension World {
             nil,
             "backup at log time \(base.time), controller index \(copies[.controller]?.header.applied.position.index ?? 0)"
         )
-        archive.bases = (archive.bases + [(base, copies)]).suffix(Self.basesKept)
-        let catalog = archive.catalog(clusterID)
-        for name in catalog.obsolete { archive.files[name.path] = nil }
-        if archive.catalog(clusterID).windows.map({ [$0.startMs, $0.endMs] })
-            != catalog.windows.map({ [$0.startMs, $0.endMs] })
-        {
-            try violate("deleting the obsolete segments changes the windows \(catalog.windows)")
-        }
+        archive.bases.append((base, copies))
         // The hold of a real backup advances the controller's log in the same way.
         if let node = controllerLeaders.first {
             propose(ControllerCommand.passTime.encoded(requestID: []), on: node) { _, _ in }
@@ -131,34 +136,114 @@ extension World {
     mutating func checkArchive() throws {
         guard options.archivesLog else { return }
         let catalog = archive.catalog(clusterID)
-        guard let last = catalog.windows.last, last.endedBy == nil, last.endMs > UInt64(Self.epoch) + options.faultyTime
+        let isOpen = catalog.windows.last.map {
+            $0.endedBy == nil && $0.endMs > UInt64(Self.epoch) + options.faultyTime
+        }
+        // A group of two cannot outvote a wrong clock, and the archiver must report that.
+        let isHeldByClock = groups.contains { group in
+            archive.status?.problem?.hasPrefix("the clock of group \(group.gid) ") == true
+                && group.nodes.contains { nodes[$0].clockOffset < 0 }
+                && leader(of: group.gid).flatMap { nodes[$0].shell?.driver.core.membership.voters.count } == 2
+        }
+        guard isOpen == true || isHeldByClock
         else {
             try violate(
                 "no restore window is open after the faults: \(catalog.windows), \(archive.status?.problem ?? "")")
         }
         report.logGaps += Set(catalog.segments.map(\.chain)).count - 1
+        try checkRetention()
+        try checkForcedCommands(end: catalog.windows)
+        let sizes = archive.files.mapValues { UInt64($0.count) }
         for (earlier, later) in zip(archive.bases, archive.bases.dropFirst()) {
-            let alone = LogCatalog(
-                files: archive.files.mapValues { UInt64($0.count) }, bases: [earlier.base], clusterID: clusterID)
+            let alone = LogCatalog(files: sizes, bases: [earlier.base], clusterID: clusterID)
             guard let plan = alone.plan(.latest), plan.time > later.base.time + 2_000 else { continue }
-            try compare(plan, with: later.groups)
+            try allowingRejoins(after: plan.base) { try $0.compare(plan, with: later.groups) }
             report.basesReplayed += 1
+        }
+        var times = cutoverTimes.shuffled(using: &random).prefix(Self.cutoversRestored).filter { time in
+            catalog.windows.contains { ($0.startMs...$0.endMs).contains(time) }
         }
         for window in catalog.windows {
             for _ in 0..<Self.restoresPerWindow {
-                let time = UInt64.random(in: window.startMs...window.endMs, using: &random)
-                guard let plan = catalog.plan(.time(time)) else { try violate("the window \(window) lacks \(time)") }
-                try checkRestore(plan)
-                report.restores += 1
+                times.append(.random(in: window.startMs...window.endMs, using: &random))
+            }
+        }
+        for time in times {
+            guard let plan = catalog.plan(.time(time)) else {
+                try violate("no plan reaches \(time), which a window has")
+            }
+            try allowingRejoins(after: plan.base) { try $0.checkRestore(plan) }
+            report.restores += 1
+        }
+    }
+
+    private func departedGroups(_ base: LogBase) -> [GroupID] {
+        let present = archive.bases.first { $0.base == base }?.groups ?? [:]
+        return groups[.controller].knowledge.committed.flatMap { committed -> [GroupID] in
+            guard committed.entry.kind == .command, committed.entry.stamp <= base.time,
+                case .leave(let gids)? = try? ControllerCommand.decode(committed.entry.payload).command
+            else { return [] }
+            return gids.filter { present[$0] == nil }
+        }
+    }
+
+    /// A replay may refuse a group that left before its backup and joined again.
+    private mutating func allowingRejoins(after base: LogBase, _ check: (inout World) throws -> Void) throws {
+        let departed = departedGroups(base)
+        do { try check(&self) } catch EngineError.mismatch(let text)
+            where departed.contains(where: { text.hasPrefix("group \($0) has joined again") })
+        {
+            note(nil, text)
+        }
+    }
+
+    /// The log times at and just before each step of a cutover.
+    private var cutoverTimes: [Milliseconds] {
+        groups.dropFirst().flatMap(\.knowledge.committed).flatMap { committed -> [Milliseconds] in
+            switch try? GroupCommand(encoded: committed.entry.payload) {
+            case .freeze?, .activate?, .collect?: [committed.entry.stamp, max(committed.entry.stamp, 1) - 1]
+            default: []
+            }
+        }
+    }
+
+    private func checkRetention() throws {
+        let (sizes, bases) = (archive.files.mapValues { UInt64($0.count) }, archive.bases.map(\.base))
+        for first in bases.indices {
+            let full = LogCatalog(files: sizes, bases: Array(bases[first...]), clusterID: clusterID)
+            let obsolete = Set(full.obsolete.map(\.path))
+            let pruned = LogCatalog(
+                files: sizes.filter { !obsolete.contains($0.key) }, bases: full.bases, clusterID: clusterID)
+            guard pruned.windows.map({ [$0.startMs, $0.endMs] }) == full.windows.map({ [$0.startMs, $0.endMs] }) else {
+                try violate("deleting the obsolete segments changes the windows \(full.windows) to \(pruned.windows)")
+            }
+        }
+    }
+
+    private func checkForcedCommands(end windows: [RestoreWindow]) throws {
+        for entry in groups[.controller].knowledge.committed.map(\.entry) where entry.kind == .command {
+            switch try ControllerCommand.decode(entry.payload).command {
+            case .giveUp, .abort(_, isForced: true):
+                guard windows.contains(where: { $0.startMs < entry.stamp && entry.stamp + 2_000 < $0.endMs }) else {
+                    continue
+                }
+                try violate("a window lasts through the forced command in entry \(entry.index)")
+            default: continue
             }
         }
     }
 
     private func startReplay(_ plan: LogCatalog.Plan, in engine: MemoryEngine) throws -> LogReplay {
+        let copies = archive.bases.first { $0.base == plan.base }?.groups ?? [:]
+        // A simulated group has its first version without a log entry.
+        let table = try FamilyTable(engine: engine)
+        var batch = WriteBatch()
+        for group in groups where copies[group.gid] == nil {
+            writeInitialVersion(to: try table.layout(of: group.gid), in: &batch)
+        }
+        try engine.write(batch, durability: .buffered)
         let replay = try LogReplay(in: engine)
-        for (gid, group) in archive.bases.first(where: { $0.base == plan.base })?.groups.sorted(by: { $0.key < $1.key })
-            ?? []
-        {
+        for (gid, group) in copies.sorted(by: { $0.key < $1.key }) {
             try replay.load(gid, group.header) { number, loader in
                 for (key, value) in group.contents[number] {
                     try key.withUnsafeBytes { key in try value.withUnsafeBytes { try loader.add(key: key, value: $0) } }
@@ -184,8 +269,11 @@ extension World {
                     row.key.withUnsafeBytes { key in row.value.withUnsafeBytes { hash.add(key: key, value: $0) } }
                 }
             }
+            // A group that joins again also has rows about the shards that it had before the backup.
+            let rejoins = departedGroups(plan.base).contains(gid)
+            if rejoins, part == nil { continue }
             guard let part, part.header.applied == group.header.applied,
-                part.header.stateRows == group.header.stateRows,
+                rejoins || part.header.stateRows == group.header.stateRows,
                 part.header.families == group.header.families, try part.families.map(view.contentHash) == hashes
             else { try violate("the backup \(plan.base.name) plus the log differs from the next one in group \(gid)") }
         }
@@ -196,7 +284,8 @@ extension World {
         let replay = try startReplay(plan, in: engine)
         try replay.run(plan, to: .time(plan.time)) { [archive, clusterID] in try archive.read($0, clusterID) }
         let (positions, early) = (replay.positions, Set(replay.earlyStops.map(\.gid)))
-        for (gid, applied) in positions.sorted(by: { $0.key < $1.key }) {
+        // The observer forgets the log of a lost group.
+        for (gid, applied) in positions.sorted(by: { $0.key < $1.key }) where report.groupsLost == 0 {
             if applied.logTime > plan.time {
                 try violate("a restore to \(plan.time) has later entries of group \(gid)")
             }
@@ -212,7 +301,7 @@ extension World {
             try replay.parts().first.flatMap { try ControllerMachine.map(in: $0.header) }?.moves.isEmpty == false
         report.restoresInMigrations += migrates ? 1 : 0
         report.earlyStops += early.count
-        try checkKeys(try replay.finish(), in: engine, at: positions, plan.time)
+        try checkKeys(try replay.finish(at: plan.time), in: engine, at: positions, plan.time)
     }
 
     /// Each shard has one owner, and each key the value of its last replayed write.
@@ -233,7 +322,7 @@ extension World {
                 owners[shard] = reader
             }
         }
-        for name in subjects.flatMap(names) {
+        for name in subjects.flatMap(names) where report.groupsLost + report.forced == 0 {
             let shard = Slot.shard(of: name, shardCount: knobs.shardCount)
             // A group that is not replayed has left before the backup.
             let held = archive.changes.last { change in
@@ -242,7 +331,8 @@ extension World {
                         change.gid, at: time)
             }?.held
             let found = try owners[shard]?.record(of: name, in: shard).get()
-            let shardTime = try owners[shard]?.time(of: shard) ?? 0
+            let shardTime =
+                try owners[shard].map { try max($0.time(of: shard), $0.record(shard)?.time(atLogTime: time) ?? 0) } ?? 0
             guard found?.value == held.flatMap({ $0.isOver(at: shardTime) ? nil : $0.value }) else {
                 try violate("a restore to \(time) has another value of \(String(decoding: name, as: UTF8.self))")
             }

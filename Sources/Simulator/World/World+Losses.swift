@@ -50,7 +50,7 @@ extension World {
     /// The administrator needs its time.
     private var mayLose: Bool {
         !isCalm && now + 3_000 < options.faultyTime && faults < options.faultsMax && losses.groupLostAt == nil
-            && !options.usesRedis && !isManaged && !options.takesCuts && !options.archivesLog
+            && !options.usesRedis && !isManaged && !options.takesCuts && (!options.archivesLog || options.seed % 6 == 2)
     }
 
     /// A shard has been frozen just now, or its target has proposed a decision.

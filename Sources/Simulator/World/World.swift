@@ -40,7 +40,7 @@ public struct World {
         var faultPair: [PairedFault] = []
         /// Adds consistent backups, and checks of the schedule's target. No fault or operator discards data.
         var takesCuts: Bool = false
-        /// Archives the log, and checks restores from it. No fault or operator discards data.
+        /// Archives the log, and checks restores from it. One seed in six has forced commands.
         var archivesLog: Bool = false
         /// All managed hosts but one are lost, and that one is recovered by force.
         var recoversHost: Bool = false
