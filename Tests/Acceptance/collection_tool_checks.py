@@ -95,6 +95,11 @@ def collections_survive_migration_backup_and_export(engine):
         directories = [host.stop()[-1] for host in old.hosts]
         for directory in directories:
             require(not old.json("snapshot", "verify", directory)["damage"], "a healthy node must verify")
+        words = ["--prefix", "list.restoring", "--command", "rename,del", "-w", "json"]
+        rows = b"".join(old.run("snapshot", "log", directory, *words) for directory in directories)
+        copies = [json.loads(row)["command"] for row in rows.splitlines()]
+        # Only the restore that overwrites has built a temporary copy.
+        equal(copies, ["rename"])
         dump = b"".join(old.run("snapshot", "dump", directory, "--format", "resp") for directory in directories)
         with redis_server(old.path) as port, Line(port) as redis:
             subprocess.run(["redis-cli", "-p", str(port), "--pipe"], input=dump, check=True, capture_output=True)
