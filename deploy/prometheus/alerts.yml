@@ -130,6 +130,13 @@ groups:
         annotations:
           summary: Scheduled backups are failing
           description: flotilla backup schedule prints the cause.
+      - alert: FlotillaArchivedLogBehind
+        expr: min by (job) (flotilla_backup_log_lag_seconds) > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The archived log is behind the writes
+          description: flotilla health prints the cause.
       - alert: FlotillaCertificateExpires
         expr: flotilla_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 10m
