@@ -177,6 +177,8 @@ package struct LogArchiver: Sendable {
             round.segment.parts = []
             (tip, gap, storedAt) = (round.segment, nil, environment.now)
             if parent == nil {
+                // The surveyed window belongs to the previous chain.
+                survey?.result.openSince = nil
                 isSurveyDue = true
                 return true
             }

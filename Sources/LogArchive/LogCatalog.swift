@@ -106,7 +106,10 @@ package struct LogCatalog: Sendable {
             return damage[damaged]
         }
         if last == tip { return nil }
-        return later.isEmpty ? Self.gapReason : "segment \(last.sequence + 1) is missing"
+        // The rest of an abandoned branch follows no hole.
+        let heads = Set(runs.map { $0[0] })
+        let hasHole = later.contains { damage[$0] != nil || heads.contains($0) }
+        return hasHole ? "segment \(last.sequence + 1) is missing" : Self.gapReason
     }
 
     /// Each backup with the segments after its anchor, in the order of the runs and then of the backups.

@@ -13,6 +13,8 @@ package struct LogRequest: Sendable {
     var archived: LogIndex
     /// `nil` asks for the current position instead of entries.
     var after: LogPosition?
+    /// The log time at `after`.
+    var logTime: Milliseconds = 0
     /// A page has at least one entry. 0 asks only for the replica's role and the extent of its log.
     package var bytesMax: Int
 
@@ -23,6 +25,7 @@ package struct LogRequest: Sendable {
             writer.blob(party.identity)
             writer.varint(archived)
             writer.optional(after) { $0.position($1) }
+            writer.varint(logTime)
             writer.varint(bytesMax)
         }
     }
@@ -34,6 +37,7 @@ extension LogRequest {
         party = Party(clusterID: try reader.blob(), gid: GroupID(try reader.varint()), identity: try reader.blob())
         archived = try reader.varint()
         after = try reader.optional { (reader) throws(CodingError) in try reader.position() }
+        logTime = try reader.varint()
         bytesMax = Int(clamping: try reader.varint())
         try reader.finish()
     }
@@ -107,7 +111,9 @@ extension LogPage {
         else { return }
         var term = after.index == stored.base.index ? stored.base.term : nil
         if term == nil, after.index <= applied.index {
-            term = try layout.readEntries(from: after.index, through: after.index, bytesMax: 0, in: view).first?.term
+            let entry = try layout.readEntries(from: after.index, through: after.index, bytesMax: 0, in: view).first
+            // A sole replica that starts from an old disk copy can use an index and a term again, but at a later time.
+            if request.after == nil || entry?.stamp ?? 0 <= request.logTime { term = entry?.term }
         }
         guard term == after.term else {
             conflict = "\(layout.title) has lost entry \(after.index), which was archived"

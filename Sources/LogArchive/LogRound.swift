@@ -136,7 +136,9 @@ struct LogRound: Sendable {
                 return reading
             }
             var request = probe
-            (request.after, request.bytesMax) = (reading.cursor.position, budget)
+            (request.after, request.logTime, request.bytesMax) = (
+                reading.cursor.position, reading.cursor.logTime, budget
+            )
             do {
                 let page = try await environment.send(request, to: address)
                 if let conflict = page.conflict {

@@ -67,6 +67,13 @@ import Testing
         #expect(catalog.plan(.latest)?.segments.map(\.path) == chain(2...6))
     }
 
+    @Test func anAbandonedBranchIsNoMissingSegment() {
+        // It has more segments, but ends at an earlier time.
+        let branch = ["0/00000003-1-2-3-21-0-1-7-103.log", "0/00000004-1-103-4-22-0-1-7-104.log"]
+        let catalog = catalog(chain(1...3) + branch + chain(5...9, root: 5), bases: [1, 5])
+        #expect(catalog.windows.map(\.endedBy) == ["the log has a gap", nil])
+    }
+
     @Test func aNewChainEndsTheWindow() {
         let catalog = catalog(chain(1...3) + chain(4...9, root: 4), bases: [1, 5])
         #expect(catalog.windows.map { [$0.startMs, $0.endMs] } == [[15, 30], [55, 90]])

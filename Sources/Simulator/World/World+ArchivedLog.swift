@@ -139,13 +139,7 @@ extension World {
         let isOpen = catalog.windows.last.map {
             $0.endedBy == nil && $0.endMs > UInt64(Self.epoch) + options.faultyTime
         }
-        // A group of two cannot outvote a wrong clock, and the archiver must report that.
-        let isHeldByClock = groups.contains { group in
-            archive.status?.problem?.hasPrefix("the clock of group \(group.gid) ") == true
-                && group.nodes.contains { nodes[$0].clockOffset < 0 }
-                && leader(of: group.gid).flatMap { nodes[$0].shell?.driver.core.membership.voters.count } == 2
-        }
-        guard isOpen == true || isHeldByClock
+        guard isOpen == true || mayLackWindow
         else {
             try violate(
                 "no restore window is open after the faults: \(catalog.windows), \(archive.status?.problem ?? "")")
@@ -175,6 +169,17 @@ extension World {
             try allowingRejoins(after: plan.base) { try $0.checkRestore(plan) }
             report.restores += 1
         }
+    }
+
+    private var mayLackWindow: Bool {
+        let (newest, start) = (archive.bases.last?.base.time ?? 0, UInt64(Self.epoch))
+        // An overruled copy can prevent every backup.
+        if report.forced > 0, newest < start + options.faultyTime { return true }
+        // One or two voters cannot outvote a wrong clock. The archiver must report a slow one.
+        let hasSmallGroup = groups.contains { group in
+            leader(of: group.gid).flatMap { nodes[$0].shell?.driver.core.membership.voters.count } ?? 3 < 3
+        }
+        return hasSmallGroup && (newest > start + now || archive.status?.problem?.hasPrefix("the clock of") == true)
     }
 
     private func departedGroups(_ base: LogBase) -> [GroupID] {
@@ -324,11 +329,11 @@ extension World {
         }
         for name in subjects.flatMap(names) where report.groupsLost + report.forced == 0 {
             let shard = Slot.shard(of: name, shardCount: knobs.shardCount)
-            // A group that is not replayed has left before the backup.
+            // A group that is not replayed has left before the backup, or is created later.
             let held = archive.changes.last { change in
-                change.key == name
-                    && positions[change.gid].map { change.index <= $0.position.index } ?? !isUnborn(
-                        change.gid, at: time)
+                guard change.key == name else { return false }
+                if let applied = positions[change.gid] { return change.index <= applied.position.index }
+                return groups[change.gid].knowledge[change.index]?.entry.stamp ?? .max <= time
             }?.held
             let found = try owners[shard]?.record(of: name, in: shard).get()
             let shardTime =
@@ -337,12 +342,6 @@ extension World {
                 try violate("a restore to \(time) has another value of \(String(decoding: name, as: UTF8.self))")
             }
         }
-    }
-
-    /// Whether the group's writes all came after the time.
-    private func isUnborn(_ gid: GroupID, at time: Milliseconds) -> Bool {
-        archive.changes.last { $0.gid == gid }.flatMap { groups[gid].knowledge[$0.index] }.map { $0.entry.stamp > time }
-            ?? true
     }
 }
 
