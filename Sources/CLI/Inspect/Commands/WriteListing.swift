@@ -15,7 +15,9 @@ struct WriteOptions: ParsableArguments {
     @Option(help: "The same for the keys with this prefix.") var prefix: String?
     @OptionGroup var redis: RedisDatabaseOption
     @Option(help: "Only these commands, separated by commas, such as flushall,del.") var command: String?
-    @Option(help: ArgumentHelp("Only from this time on, as for --at.", valueName: "time"), transform: LogTime.argument)
+    @Option(
+        help: ArgumentHelp("Only from this time on, such as \"2h ago\" or 2027-01-08T14:30:00Z.", valueName: "time"),
+        transform: LogTime.argument)
     var since: UInt64?
     @Option(help: ArgumentHelp("Only up to this time.", valueName: "time"), transform: LogTime.argument)
     var until: UInt64?
@@ -42,7 +44,8 @@ struct WriteOptions: ParsableArguments {
         for text in command.map(commaList) ?? [] {
             guard let name = WriteFilter.commandName(text) else {
                 throw ValidationError(
-                    "--command takes commands that write, such as set, del or flushall; not \"\(text)\".")
+                    "--command takes commands that write, such as set, del or flushall; not \"\(text)\". A script is "
+                        + "listed as its writes.")
             }
             filter.commands.insert(name)
         }
@@ -52,10 +55,15 @@ struct WriteOptions: ParsableArguments {
 
 /// Prints the writes of an archived log or of a replica's log, one per line.
 struct WriteListing {
+    private static let pendingBytesMax: Int = 128 << 20
+
     private let command: LogCommand
     private let worker: Worker
     private var filter: WriteFilter
     private var count: Int = 0
+    /// Rows that an entry in a later segment may precede, because its group is archived with a delay.
+    private var pending: [WriteReport] = []
+    private var isOutOfOrder: Bool = false
 
     init(_ command: LogCommand, _ worker: Worker) throws {
         (self.command, self.worker, filter) = (command, worker, try command.writes.filter(command.hex))
@@ -72,8 +80,10 @@ struct WriteListing {
         let read = log.reader(of: names)
         var (damage, chain, printed) = (log.report.damage, UInt64(0), [GroupID: LogIndex]())
         for name in names {
-            if exchange(&chain, with: name.chain) != chain { printed = [:] }
-            var rows: [WriteReport] = []
+            if exchange(&chain, with: name.chain) != chain {
+                printed = [:]
+                try writePending(through: .max)
+            }
             do {
                 for part in try read(name).parts where part.gid != .controller && part.gid == command.group ?? part.gid
                 {
@@ -83,12 +93,16 @@ struct WriteListing {
                         // Two hosts may have archived it.
                         guard entry.index > printed[part.gid] ?? 0 else { continue }
                         printed[part.gid] = entry.index
-                        rows += self.rows(of: entry, in: part.gid, at: time)
+                        pending += rows(of: entry, in: part.gid, at: time)
                     }
                     worker.send(WorkerMessage())
                 }
             } catch let found as SegmentDamage { damage.append(found.description) }
-            try write(rows.sorted { $0.timeMs < $1.timeMs })
+            try writePending(through: name.time)
+        }
+        try writePending(through: .max)
+        if isOutOfOrder {
+            worker.note("flotilla: warning: a group was archived late, so lines may be out of order; use more filters")
         }
         for problem in damage { worker.note("flotilla: warning: \(problem), so its writes are not listed") }
         finish(upTo: log.catalog.tip?.time)
@@ -125,6 +139,15 @@ struct WriteListing {
                 key: write.key.starts(with: database.prefix) ? database.clientKey(write.key) : write.key,
                 values: options.values ? write.arguments.map(command.hex.text) : nil)
         }
+    }
+
+    private mutating func writePending(through time: Milliseconds) throws {
+        let sorted = pending.sorted { $0.timeMs < $1.timeMs }
+        var rest = sorted.drop { $0.timeMs <= time }
+        let bytes = rest.reduce(0) { $0 + 256 + $1.key.count + $1.write.arguments.reduce(0) { $0 + 3 * $1.count } }
+        if bytes > Self.pendingBytesMax { (rest, isOutOfOrder) = ([], true) }
+        pending = Array(rest)
+        try write(sorted.dropLast(rest.count))
     }
 
     private mutating func write(_ rows: [WriteReport]) throws {
