@@ -347,7 +347,7 @@ var targets: [Target] = [
     .target(
         name: "FlotillaRestoreCommands",
         dependencies: [
-            "FlotillaBackup", "FlotillaDataModel", "FlotillaInspectCommands",
+            "FlotillaBackup", "FlotillaDataModel", "FlotillaInspectCommands", "FlotillaLogArchive",
             "FlotillaSharding", "FlotillaCommandSupport", "FlotillaInspect", "Keyspace", "RaftLog", "Engines",
             argumentParser,
         ],

@@ -49,11 +49,12 @@ package final class ArchivedLog {
             }
         }
         (self.files, backups) = (files, files.isEmpty ? [] : try store.list().filter(\.hasFiles))
-        guard let id = Incarnation(hex: String(directory.name.dropFirst(BackupLayout.clusterPrefix.count))) else {
+        let id = Incarnation(hex: String(directory.name.dropFirst(BackupLayout.clusterPrefix.count)))
+        guard id != nil || files.isEmpty else {
             throw BackupError(
                 "\(directory) is not a cluster's directory; give a schedule's target, with its names unchanged")
         }
-        clusterID = id.bytes
+        clusterID = id?.bytes ?? []
         let bases = backups.compactMap { backup -> LogBase? in
             guard base ?? backup.location.name == backup.location.name, let time = backup.receipt.logTimeMs,
                 let index = backup.receipt.controllerIndex

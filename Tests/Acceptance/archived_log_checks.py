@@ -288,6 +288,73 @@ def archived_log_follows_log_time_and_expires_with_its_backups(engine):
 
 
 @contextlib.contextmanager
+def away(target):
+    os.rename(target, f"{target}.away")
+    yield
+    os.rename(f"{target}.away", target)
+
+
+@check(["rocksdb"])
+def archived_log_lists_a_backlog_in_order_and_restores_one_group(engine):
+    with one_host(engine, shards=4).up(short_rounds()) as cluster, Line(cluster.host.resp_port, timeout=60) as line:
+        cluster.run("host", "set", "--groups", "2", "--wait")
+        target = archive_to(cluster, f"{cluster.path}/backups")
+        with away(target):
+            # More than one group's share of a segment.
+            for _ in range(160):
+                require(line.ask("SET", "blob", "x" * (256 << 10)) == b"+OK", "a write has failed")
+            for database in DATABASES:
+                line.pipeline(("SELECT", database), ("INCR", "counter"))
+                now()
+        point = rfc3339(wait_archived(cluster))
+        rows = writes(cluster, target, "--command", "incrby")
+        require([row["key"] for row in rows] == [f"{{db{number}}}counter" for number in DATABASES], rows)
+
+        groups = [row["position"].split(":")[0] for row in rows]
+        for database in DATABASES:
+            line.pipeline(("SELECT", database), ("DEL", "counter"))
+        cluster.run("snapshot", "restore", "--from", target, "--at", point, "--in-place", "--only-group", groups[0],
+                    "--progress", f"{cluster.path}/progress")
+        restored = [line.pipeline(("SELECT", database), ("GET", "counter"))[1] == b"$1" for database in DATABASES]
+        require(restored == [group == groups[0] for group in groups] and not all(restored), [restored, groups])
+
+
+@check(["lmdb"])
+def archived_log_window_ends_at_a_start_from_an_old_disk_copy(engine):
+    def push(word, count):
+        with Line(cluster.host.resp_port, timeout=60) as line:
+            for _ in range(count):
+                require(line.ask("RPUSH", "list", word).startswith(b":"), "a write has failed")
+
+    def restart(between):
+        cluster.host.stop()
+        between()
+        cluster.host.start(short_rounds())
+        cluster.ready()
+
+    def roll_back():
+        shutil.rmtree(cluster.host.directory)
+        os.rename(copy, cluster.host.directory)
+
+    with one_host(engine, shards=2).up(short_rounds()) as cluster:
+        target, copy = archive_to(cluster, f"{cluster.path}/backups"), f"{cluster.path}/copy"
+        restart(lambda: shutil.copytree(cluster.host.directory, copy))
+        push("lost", 5)
+        wait_archived(cluster)
+        with away(target):
+            restart(roll_back)
+            push("kept", 30)
+        wait_archived(cluster)
+        listing = value_at(cluster, target, "latest", "list", "--redis-db", "0")
+        require((listing.count(b"lost"), listing.count(b"kept")) == (0, 30), listing)
+        require(len(windows(cluster)) == 2, windows(cluster))
+
+        # A backup without a log may have any parent directory.
+        backup = Path(cluster.json("backup", "list")["backups"][0]["location"])
+        cluster.run("backup", "verify", str(shutil.copytree(backup, Path(cluster.path, "cluster-prod", backup.name))))
+
+
+@contextlib.contextmanager
 def blocked(path):
     """Other processes wait in open(2) for this file. Yields a function that tells whether one does."""
     previous = signal.signal(signal.SIGIO, signal.SIG_IGN)

@@ -1,6 +1,7 @@
 package import ArgumentParser
 internal import FlotillaBackup
 internal import FlotillaCommandSupport
+internal import FlotillaLogArchive
 
 /// `flotilla snapshot restore`, in both its forms.
 package struct RestoreOptions: ParsableArguments {
@@ -21,6 +22,7 @@ package struct RestoreOptions: ParsableArguments {
         help: "The backup, as a path or an s3:// URL; without --out also a snapshot of one group.",
         transform: LocalArchive.argument)
     var from: String
+    @OptionGroup var time: RestorePointOption
     @OptionGroup(title: "A new cluster") package var new: NewClusterOptions
     @OptionGroup(title: "A running cluster") package var into: IntoOptions
 
@@ -40,9 +42,26 @@ package struct RestoreOptions: ParsableArguments {
     package func run(_ connect: ([String]) throws -> any KeyDestination) async throws {
         let lease = ReaderLease.takeOrWarn(on: from)
         defer { lease?.end() }
-        let archive = try LocalArchive(from, acceptsTarget: false)
+        let archive = try time.at.map(replay) ?? LocalArchive(from, acceptsTarget: false)
         defer { withExtendedLifetime(archive) {} }
         if let out = new.out { return try new.run(from: archive.path, to: out) }
         try await into.run(from: archive, try connect(into.endpoints))
+    }
+
+    private func replay(to point: RestorePoint) throws -> LocalArchive {
+        note("replaying the log to \(point.text)")
+        let staging = BackupStaging()
+        let signals = SignalWatch { number in
+            ReaderLease.endAll()
+            staging.abandon()
+            note("flotilla: interrupted; nothing was restored")
+            ProcessEnd.now(128 + number)
+        }
+        defer { signals.end() }
+        let archive = try LocalArchive(from, at: point, in: staging, takesLease: true)
+        for text in archive.notes {
+            note(String(decoding: TerminalText.escape(Array(text.utf8), keepsLines: false), as: UTF8.self))
+        }
+        return archive
     }
 }

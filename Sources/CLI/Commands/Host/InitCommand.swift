@@ -66,7 +66,10 @@ struct InitCommand: AsyncParsableCommand {
         }
         var request = request
         if let point = time.at, let target = request.from { request.from = try await replay(target, to: point) }
-        if let location = request.from { note("verifying and restoring \(location)") }
+        if let location = request.from {
+            note("verifying and restoring \(location)")
+            if time.at != nil { note("if init fails, repeat it with that backup and without --at, or delete it") }
+        }
         if enableAuth {
             note("if init is interrupted, finish with `flotilla user add NAME` and `flotilla auth enable`")
         }
