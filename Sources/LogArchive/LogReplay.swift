@@ -119,16 +119,15 @@ package final class LogReplay {
         }
     }
 
-    /// A group that leaves before the backup and joins again before the next round is in neither as a whole.
+    /// Refuses a migration to a group that left before the backup, and joined again before the archiver noticed.
     private func checkTargets() throws {
-        for group in sortedGroups {
-            guard case .activation(let move)? = group.wait,
-                case .frozen(let target, _)? = try group.read({ try $0.record(move.shard) })?.state,
-                groups[target] == nil
-            else { continue }
-            throw EngineError.mismatch(
-                "group \(target) has joined again after the backup, and its earlier log is not archived; restore a time "
-                    + "before it received shard \(move.shard), or after the next backup")
+        for group in sortedGroups where group.layout.gid != .controller {
+            for (shard, record) in try group.read({ try $0.records() }).sorted(by: { $0.key < $1.key }) {
+                guard case .frozen(let target, _) = record.state, groups[target] == nil else { continue }
+                throw EngineError.mismatch(
+                    "group \(target) has joined again after the backup, and its earlier log is not archived; restore a "
+                        + "time before it received shard \(shard), or after the next backup")
+            }
         }
     }
 

@@ -330,16 +330,18 @@ extension World {
         for name in subjects.flatMap(names) where report.groupsLost + report.forced == 0 {
             let shard = Slot.shard(of: name, shardCount: knobs.shardCount)
             // A group that is not replayed has left before the backup, or is created later.
-            let held = archive.changes.last { change in
+            let change = archive.changes.last { change in
                 guard change.key == name else { return false }
                 if let applied = positions[change.gid] { return change.index <= applied.position.index }
                 return groups[change.gid].knowledge[change.index]?.entry.stamp ?? .max <= time
-            }?.held
+            }
             let found = try owners[shard]?.record(of: name, in: shard).get()
             let shardTime =
                 try owners[shard].map { try max($0.time(of: shard), $0.record(shard)?.time(atLogTime: time) ?? 0) } ?? 0
-            guard found?.value == held.flatMap({ $0.isOver(at: shardTime) ? nil : $0.value }) else {
-                try violate("a restore to \(time) has another value of \(String(decoding: name, as: UTF8.self))")
+            guard found?.value == change?.held.flatMap({ $0.isOver(at: shardTime) ? nil : $0.value }) else {
+                try violate(
+                    "a restore to \(time) has another value of \(String(decoding: name, as: UTF8.self)) at \(shardTime): "
+                        + "\(found as Any) instead of \(change as Any)")
             }
         }
     }
