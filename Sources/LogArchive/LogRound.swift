@@ -107,7 +107,13 @@ struct LogRound: Sendable {
                 }
             }
         }
-        for (gid, group) in map?.groups ?? [:] where group.hasReported { follow(gid, group.addresses, group.identity) }
+        for (gid, group) in (map?.groups ?? [:]).sorted(by: { $0.key < $1.key }) where group.hasReported {
+            follow(gid, group.addresses, group.identity)
+            // A group that loses its disks before it has a shard can bootstrap again.
+            if !group.identity.isEmpty, segment.cursors[gid]?.identity != group.identity {
+                gap = gap ?? "group \(gid) was created again"
+            }
+        }
     }
 
     /// Reads from the leader, or from a follower while the leader is absent or lacks the entries.
