@@ -143,11 +143,12 @@ def package_kubernetes_init_job_can_be_repeated(engine):
 def host_metrics(engine):
     with ManagedCluster(engine, hosts=1) as cluster:
         cluster.init("--replicas", "1")
-        cluster.run("backup", "schedule", "--every", "1h", "--keep", "1", "--to", f"{cluster.path}/backups")
+        target = f"{cluster.path}/backups"
+        cluster.run("backup", "schedule", "--every", "1h", "--keep", "1", "--to", target, "--continuous")
 
         def complete_page():
             page = run("curl", "-fsS", "--noproxy", "*", f"http://127.0.0.1:{cluster.hosts[0].http_port}/metrics")
-            return all(f"flotilla_{name}" in page for name in ("backup_", "hosts", "health_problems")) and page
+            return all(f"flotilla_{name}" in page for name in ("backup_log_", "hosts", "health_problems")) and page
 
         return wait_for("the host's metrics", complete_page, 30)
 
