@@ -251,7 +251,7 @@ package final class LogReplay {
         return parts.filter { $0.gid == .controller || map.groups[$0.gid] != nil }
     }
 
-    /// The groups decide, because the controller hears of a cutover late, and its clock may differ from theirs.
+    /// The groups decide, because the controller learns of a cutover late, and its clock may differ from theirs.
     private static func settle(
         _ logged: ShardMap, owners: [ShardID: (gid: GroupID, epoch: UInt64)], parts: ArraySlice<Part>
     ) -> ShardMap {
