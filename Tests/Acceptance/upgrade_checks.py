@@ -237,9 +237,12 @@ def snapshot_during_a_restart_is_unverified_only_if_the_member_stays_down(engine
         restarted.kill()
         leader = cluster.leader(100)
         require(export(leader).unverified, "a snapshot without a second copy counts as verified")
+        follower = next(node for node in others if node is not leader)
         try:
-            export(next(node for node in others if node is not leader))
+            export(follower)
         except rpc.Refused as refusal:
             require("no second replica confirms" in str(refusal), str(refusal))
         else:
             require(False, "a follower sent an unverified snapshot")
+        leader.kill()
+        require(export(follower).unverified, "a group without a leader sends no snapshot")

@@ -96,8 +96,10 @@ extension TransferNode {
                 return ExportSource(snapshot: snapshot, families: families, header: header.encodedAsVersion2)
             }
         }
-        // A follower's unconfirmed state may be older than the leader assumes.
-        guard !offer.isUnverified || member == nil || status.role == .leader else {
+        // The leader's unconfirmed state is newer. Without a leader, the election may need this snapshot: the
+        // receiver can have the longest log, and does not campaign while its apply is paused.
+        let leader = try runningReplica().status.leader
+        guard !offer.isUnverified || member == nil || leader == id || leader == nil else {
             throw KvError(.unavailable, "no second replica confirms the snapshot of node \(id)")
         }
         return offer
