@@ -63,7 +63,9 @@ extension World {
     }
 
     /// Call it after each round.
-    mutating func followReplica(_ node: Int, _ shell: ReplicaShell) {
+    mutating func followReplica(_ node: Int, _ shell: ReplicaShell) throws {
+        // As in `Node.maintainFence`: an applied entry can lift a fence.
+        if nodes[node].fence != nil { try updateFence(node) }
         let seen = WorldNode.Seen(
             leads: shell.driver.core.isLeader && shell.driver.core.hasCommittedInTerm, term: shell.driver.core.term,
             leader: shell.driver.core.leader, membershipIndex: shell.driver.core.membership.index,

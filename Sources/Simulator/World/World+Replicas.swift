@@ -40,7 +40,7 @@ extension World {
             try refuse(refusal.token, isBusy: refusal.isBusy, node)
         }
         try followMembers(node, shell)
-        followReplica(node, shell)
+        try followReplica(node, shell)
     }
 
     private mutating func carryOut(_ effects: ReplicaDriver.Effects, _ shell: ReplicaShell, _ node: Int) throws {
