@@ -16,7 +16,7 @@ package final class ReaderLease: Sendable {
     private let ownsStaging: Bool
     private let reader: String = UUID().uuidString.prefix(8).lowercased()
     private let ending: DispatchSemaphore = DispatchSemaphore(value: 0)
-    private let ended: DispatchSemaphore = DispatchSemaphore(value: 0)
+    private let renewing: DispatchGroup = DispatchGroup()
 
     /// Returns `nil` for a backup outside a cluster's directory, which no schedule deletes. The caller must call `end`.
     ///
@@ -33,7 +33,11 @@ package final class ReaderLease: Sendable {
         let lease = ReaderLease(backup, staging)
         let store = try backup.parent().store(lease.staging)
         try store.write(lease.file(0), [])
-        try HostThread.detach(name: "backup lease") { lease.renewUntilEnd(lingers: lingers) }
+        lease.renewing.enter()
+        do { try HostThread.detach(name: "backup lease") { lease.renewUntilEnd(lingers: lingers) } } catch {
+            lease.renewing.leave()
+            throw error
+        }
         active.withLock { $0[lease.reader] = lease }
         return lease
     }
@@ -53,11 +57,12 @@ package final class ReaderLease: Sendable {
         (self.backup, self.staging, ownsStaging) = (backup, staging ?? BackupStaging(), staging == nil)
     }
 
-    /// Releases the lease. If the target stalls, the lease lapses instead.
+    /// Releases the lease. If the target stalls, the lease lapses instead. Every concurrent caller waits.
     package func end() {
-        guard Self.active.withLock({ $0.removeValue(forKey: reader) }) != nil else { return }
+        guard Self.active.withLock({ $0[reader] }) != nil else { return }
         ending.signal()
-        _ = ended.wait(timeout: .now() + .milliseconds(Int(BackupLeases.renewInterval)))
+        _ = renewing.wait(timeout: .now() + .milliseconds(Int(BackupLeases.renewInterval)))
+        Self.active.withLock { $0[reader] = nil }
         // The renewing thread may keep its reference until the process ends.
         if ownsStaging { staging.remove() }
     }
@@ -76,7 +81,7 @@ package final class ReaderLease: Sendable {
     }
 
     private func renewUntilEnd(lingers: Bool) {
-        defer { ended.signal() }
+        defer { renewing.leave() }
         guard let store = try? backup.parent().store(staging) else { return }
         var renewal: UInt64 = 0
         while ending.wait(timeout: .now() + .milliseconds(Int(BackupLeases.renewInterval))) == .timedOut {

@@ -395,22 +395,31 @@ def archived_log_replay_leaves_no_files_after_a_full_disk_or_an_interrupt(engine
         finally:
             subprocess.run(["umount", "--lazy", scratch], check=True)
 
-        for variable, words in commands.items():
-            environment = cluster.environment({variable: str(scratch)})
+        def interrupt(words, environment):
             with (
                 blocked(max(segments(target), key=lambda path: path.stat().st_size)) as is_awaited,
                 subprocess.Popen([PROGRAM, *words], stderr=subprocess.PIPE, env=environment, text=True) as replay,
             ):
                 try:
                     wait_for("the replay", is_awaited, 30)
-                    require(list(scratch.iterdir()), f"{words[:2]} does not use {variable}")
+                    require(list(scratch.iterdir()), f"{words[:2]} does not use {scratch}")
                     replay.send_signal(signal.SIGINT)
                     error = replay.communicate(timeout=30)[1]
                 finally:
                     replay.kill()
             require(replay.returncode == 130, f"{words[:2]}: exit {replay.returncode}: {error}")
             require("interrupted" in error, error)
+
+        for variable, words in commands.items():
+            interrupt(words, cluster.environment({variable: str(scratch)}))
             require_no_files(words)
+
+        before = set(Path(target).glob("*/*"))
+        with one_host(engine) as new:
+            new.host.start({"FLOTILLA_BACKUP_STAGING": str(scratch)})
+            interrupt(["init", "--from", target, "--at", point], new.environment())
+            wait_for("the end of the replay", lambda: not list(scratch.iterdir()), 10)
+            wait_for("an unchanged target", lambda: set(Path(target).glob("*/*")) == before, 10)
 
         require(cluster.get("key0") is None, "a failed restore has written")
         cluster.run(*commands["FLOTILLA_BACKUP_STAGING"], env={"FLOTILLA_BACKUP_STAGING": str(scratch)})

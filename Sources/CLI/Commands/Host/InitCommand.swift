@@ -100,6 +100,12 @@ struct InitCommand: AsyncParsableCommand {
     /// Returns `nil` if --if-needed finds an existing cluster.
     private func replay(_ target: BackupLocation, to point: RestorePoint) async throws -> BackupLocation? {
         note("replaying the log to \(point.text)")
+        // The host removes the replay's files when the request is cancelled.
+        let signals = SignalWatch { number in
+            note("flotilla: interrupted; no cluster was created")
+            ProcessEnd.now(128 + number)
+        }
+        defer { signals.end() }
         let deadline = ContinuousClock.now + .seconds(min(cluster.timeout, ArgumentLimits.waitSecondsMax))
         var addresses = cluster.addresses[...]
         while let address = addresses.first {

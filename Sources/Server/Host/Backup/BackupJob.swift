@@ -83,7 +83,7 @@ struct BackupJob: Codable, Sendable {
         guard let code = worker.child.exitCode else {
             worker.child.terminate()
             // Waits also in a cancelled task, because the caller may delete the worker's files next.
-            await Task { await exit.wait(upTo: BackupWorker.stopTime + .seconds(1)) }.value
+            await Task { await exit.wait(upTo: BackupWorker.stopTime * 2 + .seconds(1)) }.value
             if output.count > Self.outputBytesMax { throw BackupError("\(location) has too many backups to list") }
             throw BackupError(Task.isCancelled ? "it was interrupted" : "\(location) took longer than \(timeLimit)")
         }

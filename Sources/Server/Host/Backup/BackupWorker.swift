@@ -11,11 +11,12 @@ internal import Keyspace
 internal import Synchronization
 
 /// The process that executes one `BackupJob`. It ends, with its children, when the host closes its standard input.
-package struct BackupWorker {
+package struct BackupWorker: Sendable {
     /// For creating or verifying one backup.
     package static let timeLimit: Duration = .seconds(86_400)
-    /// `backup create` gets this long to release its hold on migrations.
+    /// `backup create` gets this long to release its hold on migrations. The removal of leases gets as long again.
     static let stopTime: Duration = .seconds(3)
+    private static let isStopping: Atomic<Bool> = Atomic(false)
 
     private let job: BackupJob
     private let staging: BackupStaging
@@ -25,14 +26,14 @@ package struct BackupWorker {
         guard getpgrp() == getpid(), let job = try? JSONDecoder().decode(BackupJob.self, from: Data(json.utf8)) else {
             throw BackupError("only `flotilla start` runs this command; use `flotilla backup schedule`")
         }
-        let signals = SignalWatch { _ in stop() }
+        let worker = BackupWorker(job: job, staging: job.makeStaging())
+        defer { worker.staging.remove() }
+        let signals = SignalWatch { _ in worker.stop() }
         defer { signals.end() }
         try HostThread.detach(name: "lifeline") {
             _ = try? StandardInput.read()
-            stop()
+            worker.stop()
         }
-        let worker = BackupWorker(job: job, staging: job.makeStaging())
-        defer { worker.staging.remove() }
         try writeJSON(worker.execute(), isPretty: false)
     }
 
@@ -88,12 +89,21 @@ package struct BackupWorker {
         }
     }
 
-    private static func stop() {
+    /// Ends the process group. The signal handler calls it again, because it receives the SIGTERM too.
+    private func stop() {
+        guard !Self.isStopping.exchange(true, ordering: .relaxed) else { return }
         kill(0, SIGTERM)
-        let deadline = ContinuousClock.now + stopTime
+        let deadline = ContinuousClock.now + Self.stopTime
         while BackupTool.isRunning.load(ordering: .sequentiallyConsistent), ContinuousClock.now < deadline {
             usleep(20_000)
         }
+        // The target or the staging disk may stall.
+        try? HostThread.detach(name: "stop timeout") {
+            sleep(UInt32(Self.stopTime.components.seconds))
+            kill(0, SIGKILL)
+        }
+        ReaderLease.endAll()
+        staging.abandon()
         kill(0, SIGKILL)
     }
 
