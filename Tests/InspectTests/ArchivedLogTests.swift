@@ -149,7 +149,10 @@ import Testing
     }
 
     @Test func commandsHaveTheirRedisNames() {
-        let names = ["FLUSHALL", "flushdb", "Unlink", "INCR", "hset", "hget", "flushal"].map(WriteFilter.commandName)
-        #expect(names == ["flush", "flush", "del", "incrby", "hset", nil, nil])
+        let names = ["FLUSHALL", "flushdb", "Unlink", "INCR", "hset", "hget", "flushal"].map(WriteFilter.commandNames)
+        #expect(names == [["flush"], ["flush"], ["del"], ["incrby"], ["hset"], [], []])
+        #expect(Set(WriteFilter.commandNames("XGROUP")).isSuperset(of: ["xgroup|create", "xgroup|destroy"]))
+        #expect(
+            WriteFilter.commandNames("xgroup|create") == ["xgroup|create"] && WriteFilter.commandNames("xinfo") == [])
     }
 }

@@ -123,18 +123,20 @@ package struct WriteFilter: Sendable {
     /// Stored keys.
     package var key: [UInt8]?
     package var prefix: [UInt8] = []
-    /// From `commandName`. Empty selects all.
+    /// From `commandNames`. Empty selects all.
     package var commands: Set<String> = []
     /// Without it, the flush of any shard matches.
     package var shardCount: Int?
 
     package init() {}
 
-    /// Returns `nil` if no logged write has that name.
-    package static func commandName(_ text: String) -> String? {
+    /// The names under which a command or its subcommands are logged. Empty if it does not write.
+    package static func commandNames(_ text: String) -> [String] {
         let name = text.lowercased()
-        return aliases.first { $0.key == name || $0.value.contains(name) }?.key
-            ?? CommandSpec.named(name).flatMap { $0.traits.isDisjoint(with: [.writes, .logged]) ? nil : $0.name }
+        if let alias = aliases.first(where: { $0.key == name || $0.value.contains(name) }) { return [alias.key] }
+        let subcommands = CommandSpec.groups.flatMap(\.commands).filter { $0.name.hasPrefix("\(name)|") }
+        return (CommandSpec.named(name).map { [$0] } ?? subcommands)
+            .filter { !$0.traits.isDisjoint(with: [.writes, .logged]) }.map(\.name)
     }
 
     /// The matching writes of a shard group's entry.

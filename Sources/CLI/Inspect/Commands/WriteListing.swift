@@ -42,12 +42,13 @@ struct WriteOptions: ParsableArguments {
         filter.key = try key.map { redis.database.storedKey(try hex.parse($0, "--key")) }
         filter.prefix = redis.database.storedKey(try hex.parse(prefix ?? "", "--prefix"))
         for text in command.map(commaList) ?? [] {
-            guard let name = WriteFilter.commandName(text) else {
+            let names = WriteFilter.commandNames(text)
+            guard !names.isEmpty else {
                 throw ValidationError(
                     "--command takes commands that write, such as set, del or flushall; not \"\(text)\". A script is "
                         + "listed as its writes.")
             }
-            filter.commands.insert(name)
+            filter.commands.formUnion(names)
         }
         return filter
     }
