@@ -36,7 +36,7 @@ import Testing
         }
         cluster.observe()
         let events = cluster.events(.leader)
-        #expect(events.map(\.text) == ["group 100 has no leader", "node 1 of group 100 leads in term 4"])
+        #expect(events.map(\.text) == ["group 100 has no leader", "replica 1 of group 100 leads in term 4"])
         #expect(events.map(\.severity) == [.error, .info])
         #expect(events.map(\.nodeId) == [nil, 1])
         #expect(events.map(\.groupId) == [100, 100])
@@ -52,7 +52,7 @@ import Testing
         cluster.observe()
         let events = cluster.events()
         #expect(events.map(\.kind) == [.nodeLost, .nodeFound])
-        #expect(events[0].text == "node 2 of group 101 doesn't answer: connection refused")
+        #expect(events[0].text == "replica 2 of group 101 doesn't answer: connection refused")
         #expect(events[0].groupId == 101 && events[0].nodeId == 2)
     }
 
@@ -60,7 +60,7 @@ import Testing
         var cluster = ClusterFixture()
         cluster.fail(0, 1)
         cluster.observe()
-        #expect(cluster.events().map(\.text) == ["node 1 of the controller doesn't answer: no node answers"])
+        #expect(cluster.events().map(\.text) == ["replica 1 of the controller doesn't answer: no node answers"])
     }
 
     @Test func aNodeWasStartedAnew() {
@@ -80,7 +80,7 @@ import Testing
         cluster.observe()
         #expect(
             cluster.events(.condition).map(\.text)
-                == ["node 1 of group 100: its disk was wiped", "node 1 of group 100 is active again"])
+                == ["replica 1 of group 100: its disk was wiped", "replica 1 of group 100 is active again"])
     }
 
     @Test func aNodeIsShortOfSpace() {

@@ -57,7 +57,7 @@ import Testing
         cluster.change(100, 1) { $0.gid = 101 }
         cluster.observe()
         let node = try cluster.node(100, 1)
-        #expect(node.error == "node 1 of group 101 answers at host100:1, not a node of group 100")
+        #expect(node.error == "replica 1 of group 101 answers at host100:1, not a replica of group 100")
         #expect(!node.healthy)
         #expect(node.downSince != nil)
         #expect(cluster.events(.nodeLost).count == 1)
@@ -68,7 +68,7 @@ import Testing
         cluster.observe()
         cluster.change(100, 1) { $0.id = 7 }
         cluster.observe()
-        #expect(try cluster.node(100, 1).error == "node 7 of group 100 answers at host100:1, not node 1")
+        #expect(try cluster.node(100, 1).error == "replica 7 of group 100 answers at host100:1, not replica 1")
     }
 
     @Test func aNodeAtTwoAddressesIsOne() throws {
@@ -77,7 +77,7 @@ import Testing
         cluster.change(100, 2) { $0.id = 0 }
         cluster.observe()
         let nodes = try cluster.group(100).nodes
-        #expect(nodes.map(\.error) == [nil, nil, "node 0 of group 100 answers at host100:2, and at host100:0 too"])
+        #expect(nodes.map(\.error) == [nil, nil, "replica 0 of group 100 answers at host100:2, and at host100:0 too"])
     }
 
     @Test func aNodeOfAnotherClusterIsAFailure() throws {

@@ -227,13 +227,13 @@ public struct ClusterModel: Sendable {
     private func lie(
         _ report: NodeStatus, gid: GroupID, address: String, _ expected: UInt64?, _ owners: [UInt64: String]
     ) -> String? {
-        let found = "node \(report.id) of \(GroupState.name(report.gid)) answers at \(address)"
-        if report.gid != gid { return "\(found), not a node of \(GroupState.name(gid))" }
+        let found = "replica \(report.id) of \(GroupState.name(report.gid)) answers at \(address)"
+        if report.gid != gid { return "\(found), not a replica of \(GroupState.name(gid))" }
         let clusterID = config?.map.clusterID ?? []
         if !clusterID.isEmpty, !report.clusterID.isEmpty, report.clusterID != clusterID {
             return "\(found), but it belongs to another cluster, \(report.clusterID.hexadecimal.clipped)"
         }
-        if let expected, expected != report.id { return "\(found), not node \(expected)" }
+        if let expected, expected != report.id { return "\(found), not replica \(expected)" }
         if let other = owners[report.id] { return "\(found), and at \(other) too" }
         return nil
     }

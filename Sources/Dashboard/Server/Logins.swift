@@ -90,7 +90,7 @@ final class Logins: Sendable {
     private func verify(_ session: Session) async throws(ClientError) -> AuthStatus {
         let now: ContinuousClock.Instant = .now
         if let last = session.verified.withLock({ $0 }), now - last.at < Self.recheckInterval { return last.status }
-        var failure: ClientError = ClientError(.unavailable, "no node responds")
+        var failure: ClientError = ClientError(.unavailable, "no host responds")
         let nodes = observer.responsiveNodes.prefix(Self.nodesTriedMax)
         // While nobody polls, all of those nodes may be replaced.
         for address in nodes + options.controllers.prefix(1).filter({ !nodes.contains($0) }) {

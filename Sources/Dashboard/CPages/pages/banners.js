@@ -42,7 +42,7 @@ export function banners(feed, drawError) {
     const more = missing.length > namedNodes ? `; and ${missing.length - namedNodes} more` : "";
     const earliest = missing.map((node) => node.since).filter(Boolean).sort()[0] ?? null;
     shown.push({ id: "missing", severity: "warning", since: earliest, link: address("topology", { health: "ill" }),
-      text: `${plural(missing.length, "node")} missing: ${names.join("; ")}${more}. Showing their last known state.` });
+      text: `${plural(missing.length, "replica")} missing: ${names.join("; ")}${more}. Showing their last known state.` });
   }
   return shown;
 }

@@ -104,7 +104,7 @@ export function checkContent(shardId) {
 
 function replicaTable(replicas) {
   const row = (replica) => el("tr", {},
-    el("th", { scope: "row", class: "replica", text: `node ${replica.nodeId}`, title: replica.address }),
+    el("th", { scope: "row", class: "replica", text: `replica ${replica.nodeId}`, title: replica.address }),
     el("td", { class: "code", text: replica.error ?? replica.hash ?? "no hash" }),
     el("td", { class: "number", text: count(replica.keys), title: exact(replica.keys) }),
     el("td", { class: "number", text: exact(replica.appliedIndex) }));

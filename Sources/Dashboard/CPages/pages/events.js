@@ -9,6 +9,7 @@ import { Table } from "./table.js";
 import { setAgo } from "./times.js";
 
 const kinds = ["leader", "node-lost", "node-found", "node-restarted", "condition", "config", "move", "controller-lost", "controller-found", "space"];
+const kindName = (kind) => kind.replace("node-", "replica-");
 const severities = ["info", "warning", "error"];
 const asked = 1000;
 const fields = ["id", "at", "kind", "severity", "groupId", "nodeId", "shardId", "text"];
@@ -18,7 +19,7 @@ export class Events {
     this.context = context;
     this.search = el("input", { type: "search", placeholder: "words", on: { input: later(() => change({ q: this.search.value, page: null })) } });
     this.severity = select([["", "all"], ["warning", "warnings and errors"], ["error", "errors"]], "", (value) => change({ severity: value, page: null }));
-    this.kind = select([["", "all"], ...kinds.map((name) => [name, name])], "", (value) => change({ kind: value, page: null }));
+    this.kind = select([["", "all"], ...kinds.map((name) => [name, kindName(name)])], "", (value) => change({ kind: value, page: null }));
     this.summary = el("p", { class: "muted", role: "status" });
     this.table = new Table({ caption: "Events", pageSize: 100, key: (event) => event.id, empty: "No event matches.", columns: [
       { id: "at", label: "When", fill: (cell, event) => {
@@ -27,9 +28,9 @@ export class Events {
         setAgo(cell.lastChild, event.at);
       } },
       { id: "severity", label: "Severity", text: (event) => `${severityMarks[event.severity] ?? ""} ${event.severity}`, mark: (event) => `${event.severity}-text` },
-      { id: "kind", label: "Kind", wideOnly: true, text: (event) => event.kind },
+      { id: "kind", label: "Kind", wideOnly: true, text: (event) => kindName(event.kind) },
       { id: "group", label: "Group", numeric: true, wideOnly: true, text: (event) => (event.groupId === null ? "" : event.groupId === 0 ? "controller" : event.groupId) },
-      { id: "node", label: "Node", numeric: true, wideOnly: true, text: (event) => event.nodeId ?? "" },
+      { id: "node", label: "Replica", numeric: true, wideOnly: true, text: (event) => event.nodeId ?? "" },
       { id: "shard", label: "Shard", numeric: true, wideOnly: true, text: (event) => event.shardId ?? "" },
       { id: "text", label: "Event", header: true, text: (event) => event.text },
     ], onView: ({ page }) => change({ page: page === 0 ? null : page + 1 }) });

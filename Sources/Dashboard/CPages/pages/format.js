@@ -73,7 +73,7 @@ export function plural(n, one, many = `${one}s`) {
 }
 
 export function nodeName(groupId, nodeId) {
-  return groupId === 0 ? `node ${nodeId} of the controller` : `node ${nodeId} of group ${groupId}`;
+  return groupId === 0 ? `replica ${nodeId} of the controller` : `replica ${nodeId} of group ${groupId}`;
 }
 
 export function groupName(groupId) {

@@ -11,7 +11,7 @@ function health(node) {
 }
 
 const columns = [
-  { id: "id", label: "Node", header: true, numeric: true, value: (node) => node.id, text: (node) => node.id },
+  { id: "id", label: "Replica", header: true, numeric: true, value: (node) => node.id, text: (node) => node.id },
   { id: "address", label: "Address", value: (node) => node.address, text: (node) => node.address, title: (node) => (node.httpAddress ? `metrics at ${node.httpAddress}` : null) },
   { id: "health", label: "Health", value: (node) => Number(node.healthy), text: health, title: (node) => node.error ?? node.disagreement ?? (node.condition || null),
     mark: (node) => (node.healthy ? (node.condition ? "warning-text" : "ok-text") : "error-text") },
@@ -40,7 +40,7 @@ const columns = [
 /** `server` names the column of the process that serves the command. */
 export const commandColumns = (server) => [
   { id: "name", label: "Redis command", header: true, value: (row) => row.name, text: (row) => row.name.toUpperCase() },
-  { id: "node", label: server, numeric: server === "Node", value: (row) => row.node, text: (row) => row.node },
+  { id: "node", label: server, numeric: server === "Replica", value: (row) => row.node, text: (row) => row.node },
   { id: "rate", label: "Rate", numeric: true, value: (row) => row.perSecond, text: (row) => rate(row.perSecond) },
   { id: "p50", label: "p50", numeric: true, value: (row) => row.p50Ms, text: (row) => ms(row.p50Ms) },
   { id: "p99", label: "p99", numeric: true, value: (row) => row.p99Ms, text: (row) => ms(row.p99Ms) },
@@ -49,10 +49,10 @@ export const commandColumns = (server) => [
 export class GroupDetail {
   constructor(group) {
     const name = group.groupId === 0 ? "the controller" : `group ${group.groupId}`;
-    this.table = new Table({ caption: `Nodes of ${name}`, columns, key: (node) => node.id });
+    this.table = new Table({ caption: `Replicas of ${name}`, columns, key: (node) => node.id });
     this.remarks = el("ul", { class: "remarks" });
     this.redis = el("p");
-    this.commands = new Table({ caption: `Redis commands of ${name}`, columns: commandColumns("Node"), key: (row) => `${row.name} ${row.node}`, pageSize: 10, sort: "rate", descending: true });
+    this.commands = new Table({ caption: `Redis commands of ${name}`, columns: commandColumns("Replica"), key: (row) => `${row.name} ${row.node}`, pageSize: 10, sort: "rate", descending: true });
     this.shards = el("p", { class: "muted" }, el("span"), " ", el("a", { text: "Show them" }));
     this.head = el("tr");
     this.body = el("tbody");
@@ -67,9 +67,9 @@ export class GroupDetail {
   update(group, shardsLink) {
     this.table.update(group.nodes);
     const remarks = group.nodes.flatMap((node) => [
-      node.error ? { id: `${node.id} error`, text: `✕ node ${node.id}: ${node.error}`, since: node.downSince } : null,
-      node.disagreement ? { id: `${node.id} disagreement`, text: `✕ node ${node.id}: ${node.disagreement}`, since: null } : null,
-      node.condition && node.condition !== node.disagreement ? { id: `${node.id} condition`, text: `▲ node ${node.id}: ${node.condition}`, since: null } : null,
+      node.error ? { id: `${node.id} error`, text: `✕ replica ${node.id}: ${node.error}`, since: node.downSince } : null,
+      node.disagreement ? { id: `${node.id} disagreement`, text: `✕ replica ${node.id}: ${node.disagreement}`, since: null } : null,
+      node.condition && node.condition !== node.disagreement ? { id: `${node.id} condition`, text: `▲ replica ${node.id}: ${node.condition}`, since: null } : null,
     ]).filter(Boolean);
     show(this.remarks, remarks.length > 0);
     keyed(this.remarks, remarks, (each) => each.id, () => el("li", {}, el("span"), " ", el("time", { class: "muted" })), (node, each) => {
@@ -99,8 +99,8 @@ export class GroupDetail {
       .filter((value) => typeof value === "number").sort((a, b) => a - b);
     const median = known.length > 0 ? known[Math.floor(known.length / 2)] : null;
     keyed(this.head, [{ id: "from" }, ...nodes], (node) => node.id, () => el("th", { scope: "col" }), (cell, node) =>
-      text(cell, node.id === "from" ? "From \\ to" : `node ${node.id}`));
-    keyed(this.body, nodes, (node) => node.id, (node) => el("tr", {}, el("th", { scope: "row", text: `node ${node.id}` })), (row, node) => {
+      text(cell, node.id === "from" ? "From \\ to" : `replica ${node.id}`));
+    keyed(this.body, nodes, (node) => node.id, (node) => el("tr", {}, el("th", { scope: "row", text: `replica ${node.id}` })), (row, node) => {
       while (row.children.length < nodes.length + 1) row.append(el("td", { class: "number" }));
       while (row.children.length > nodes.length + 1) row.lastChild.remove();
       nodes.forEach((to, index) => {

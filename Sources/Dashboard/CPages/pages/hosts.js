@@ -79,7 +79,7 @@ export class Hosts {
 
   #draw({ managed, overview, backup }) {
     show(this.details, managed);
-    if (!managed) return text(this.summary, "This cluster has no managed hosts. Topology shows its nodes.");
+    if (!managed) return text(this.summary, "This cluster has no managed hosts. Topology shows its replicas.");
     const { hosts, activities, settings, paused } = overview;
     text(this.summary, `${plural(hosts.length, "host")}, ${plural(settings.replicas, "replica")} per group. `
       + (settings.groups ? `At least ${plural(settings.groups, "group")}. ` : "")

@@ -12,7 +12,7 @@ export class PlanForm {
     this.kind = select([["join", "join"], ["leave", "leave"]], "join", () => this.#drawKind(), { id: "plan-kind" });
     this.joining = el("input", { type: "text", id: "plan-join", class: "wide", placeholder: "102=10.0.0.7:50151,10.0.0.8:50151", autocomplete: "off", spellcheck: "false" });
     this.leaving = select([["", "no group"]], "", () => {}, { id: "plan-leave" });
-    this.joinField = field("Group and its nodes", this.joining);
+    this.joinField = field("Group and its replicas", this.joining);
     this.leaveField = field("Group", this.leaving);
     this.answer = el("p", { class: "answer", role: "status" });
     this.pairs = el("ul", { class: "remarks" });

@@ -89,8 +89,8 @@ export class Topology {
     attr(badge, "class", `state ${state.severity}-text`);
     text(pips, group.nodes.map((each) => (!each.healthy ? "×" : each.role === "Leader" ? "◆" : each.voter === false ? "○" : "●")).join(""));
     const healthy = group.nodes.filter((each) => each.healthy).length;
-    attr(pips, "title", `${healthy} of ${group.nodes.length} nodes healthy; ◆ leader, ● follower, ○ learner, × not healthy`);
-    attr(pips, "aria-label", `${healthy} of ${plural(group.nodes.length, "node")} healthy`);
+    attr(pips, "title", `${healthy} of ${group.nodes.length} replicas healthy; ◆ leader, ● follower, ○ learner, × not healthy`);
+    attr(pips, "aria-label", `${healthy} of ${plural(group.nodes.length, "replica")} healthy`);
     const term = Math.max(0, ...group.nodes.map((each) => each.term));
     const leader = group.leaderId === null ? "no leader" : `leader ${group.leaderId}`;
     text(line, group.groupId === 0

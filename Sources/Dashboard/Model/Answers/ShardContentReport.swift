@@ -38,7 +38,7 @@ public struct ReplicaContent: Sendable, Equatable {
         if let exact {
             (keys, appliedIndex) = (row?.keys, exact.appliedIndex)
         } else {
-            error = isUnreadable ? "its copy is damaged and unreadable" : "the node has no shard \(shard)"
+            error = isUnreadable ? "its copy is damaged and unreadable" : "the replica has no shard \(shard)"
         }
     }
 

@@ -37,7 +37,7 @@ struct EventLog: Sendable, Equatable {
 extension EventLog {
     /// What differs in a node.
     mutating func compare(_ before: NodeTrack?, _ after: NodeTrack) {
-        let name = "node \(after.id) of \(GroupState.name(after.gid))"
+        let name = "replica \(after.id) of \(GroupState.name(after.gid))"
         if let error = after.error, before?.error == nil {
             add(.nodeLost, .warning, group: after.gid, node: after.id, "\(name) doesn't answer: \(error)")
         }
@@ -72,7 +72,7 @@ extension EventLog {
         if let leader = after.leader {
             add(
                 .leader, .info, group: after.gid, node: leader.id,
-                "node \(leader.id) of \(after.name) leads in term \(leader.term)")
+                "replica \(leader.id) of \(after.name) leads in term \(leader.term)")
         } else {
             add(.leader, .error, group: after.gid, "\(after.name) has no leader")
         }
