@@ -68,7 +68,7 @@ package struct ClusterHealth: Sendable {
         }
         if let unassigned = observation.map?.shards.count(where: { $0.gid == .none }), unassigned > 0 {
             add(
-                .shardsUnserved, "\(unassigned) shards have no group",
+                .shardsUnserved, "no group serves \(counted(unassigned, "shard"))",
                 observation.isManaged ? Self.placementRemedy : "run `flotilla controller join GID=HOST:PORT`")
         }
         if !unservedShards.isEmpty {

@@ -60,7 +60,7 @@ struct GroupDiagnosis {
         let copies = Set(voters.map { host(of: $0.address)?.address ?? $0.address }).count
         if managed != nil, let overview = observation.hosts?.overview, copies < overview.settings.replicas {
             add(
-                .underReplicated, "it has \(copies) of \(overview.settings.replicas) replicas",
+                .underReplicated, "it has \(copies) of \(counted(overview.settings.replicas, "replica"))",
                 Self.replicationRemedy(overview))
         } else if leader.members.count(where: \.isVoter) == 1 {
             add(
@@ -191,7 +191,10 @@ struct GroupDiagnosis {
             let outlook = host(of: member.address).flatMap { _ in observation.hosts?.overview.settings }.map {
                 "; after \($0.replaceAfterSeconds) s without progress, it moves to a spare host"
             }
-            return ("\(entries) entries behind the leader", "if it does not catch up, check its disk" + (outlook ?? ""))
+            return (
+                "\(counted(entries, "entry")) behind the leader",
+                "if it does not catch up, check its disk" + (outlook ?? "")
+            )
         }
     }
 

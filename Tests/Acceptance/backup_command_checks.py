@@ -255,7 +255,7 @@ def schedule_of_release_0_3_continues_after_the_upgrade(engine):
         f"$ cd /mnt; tar -xf '{FIXTURES}/host-directory-1-version-4/host.tar.gz'; old=$(echo /mnt/backups/*/*[0-9])\n"
         "$ flotilla start &\n$ flotilla kv delete hello --timeout 60\n"
         "$ flotilla backup schedule --keep-daily 7 2>&1 | grep -c finalize || true\n1\n"
-        "$ flotilla backup restore\nrestored 1 of 1 keys\n$ flotilla upgrade finalize --timeout 60\n"
+        "$ flotilla backup restore\nrestored 1 of 1 key\n$ flotilla upgrade finalize --timeout 60\n"
         "$ flotilla backup now\n$ flotilla backup list | grep -c ' ok '\n2\n"
         "$ flotilla backup schedule --keep 1\n$ timeout 60 sh -c \"while [ -e $old ]; do sleep 0.1; done\"\n"
         "$ flotilla backup verify")

@@ -663,6 +663,6 @@ def a_transaction_is_one_step_and_happens_once(engine):
         code, _, _ = cluster.cli("kv", "ttl", "brief")
         require(code == 2, f"a key that has ended: exit {code}")
         cluster.run("kv", "put", "{a}long", "v")
-        require(cluster.run("kv", "ttl", "{a}long") == b"endless\n", "a key ends by itself")
+        require(cluster.run("kv", "ttl", "{a}long") == b"no expiry\n", "a key ends by itself")
         require(3_000 < float(cluster.run("kv", "ttl", "--set", "1h", "{a}long")) <= 3_600, "no end was set")
-        require(cluster.run("kv", "ttl", "--remove", "{a}long") == b"endless\n", "an end stays")
+        require(cluster.run("kv", "ttl", "--remove", "{a}long") == b"no expiry\n", "an end stays")

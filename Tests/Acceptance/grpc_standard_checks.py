@@ -167,7 +167,7 @@ def check_guide_snippets(cluster):
     require(names["users"] == {b"user:1": b"Ann"}, names["users"])
     require(60_000 < names["remaining_ms"] < 91_000, names["remaining_ms"])
     require(cluster.get("visits") == "x", "the retried append did not execute once")
-    require(cluster.run("kv", "ttl", "token") == b"endless\n", "the TTL was not removed")
+    require(cluster.run("kv", "ttl", "token") == b"no expiry\n", "the TTL was not removed")
 
 
 @check(["rocksdb"])

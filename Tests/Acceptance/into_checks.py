@@ -45,7 +45,7 @@ def a_backup_goes_into_a_live_cluster_under_a_prefix(engine):
         expected = {**mine, **{PREFIX + key: value for key, value in keys.items()}}
         require(live.contents() == expected, "contents differ")
         left = [live.run("kv", "ttl", PREFIX + f"key{number}") for number in (0, 1)]
-        require(3_600 < float(left[0]) <= 72_000 and left[1] == b"endless\n", f"what is left of two keys' time: {left}")
+        require(3_600 < float(left[0]) <= 72_000 and left[1] == b"no expiry\n", f"what is left of two keys' time: {left}")
         require(checksums(archive) == before, "the archive has changed")
         require(os.listdir(old.path).count("backup.restore-progress") == 0, "the progress file is left")
 

@@ -116,7 +116,7 @@ def a_plan_changes_nothing_and_history_tells_what_did(engine):
         cluster.wait_settled()
         history = cluster.json("controller", "history", "--last", "3")
         require([row["config"] for row in history] == [before["config"] + number for number in (1, 2, 3)], f"{history}")
-        require("shard 0: on the way from group" in history[0]["changes"][0], f"{history}")
+        require("shard 0: migrating from group" in history[0]["changes"][0], f"{history}")
         require("shard 0: served by group" in history[1]["changes"][0], f"{history}")
         whole = cluster.run("controller", "history", "--last", "4096").decode()
         require("group 100 joined with" in whole and whole.count("\n") == cluster.query()["config"], whole)

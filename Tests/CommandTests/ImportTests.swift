@@ -20,6 +20,20 @@ import Testing
     }
 
     @Test(arguments: [
+        ("a=1;b=2;Total=3", true), ("a=$1,200.50;b=-0.25;c=n/a;GRAND TOTAL:=$1,200.25", true),
+        ("a=1.200,5 €;b=0,125;sum=1.200,63 €", true), ("a=0.33;b=0.33;c=0.33;Total=1.00", true),
+        ("a=1;b=2;Total=4", false), ("a=1;b=2;c=3", false), ("a=1;Total=1;b=2", false), ("Total=0", false),
+        ("a=1;b=2;total:2027=3", false), ("a=x;Total=x", false),
+    ])
+    func totalsRowIsLastAndSumsTheColumn(rows: String, isTotal: Bool) {
+        var totals = TotalsRow()
+        for cells in rows.split(separator: ";").map({ $0.split(separator: "=") }) {
+            totals.add(key: Array(cells[0].utf8), value: Array(cells[1].utf8))
+        }
+        #expect((totals.key != nil) == isTotal)
+    }
+
+    @Test(arguments: [
         "key,value,ttl\na,\"1,\"\"😀\",5\nb,C:\\x64,\n",
         "\u{feff}Users;;\r\n;;\r\nKEY;Value;TTL\r\na;\"1,\"\"😀\";5\r\n;;\r\n\r\nb;C:\\x64;",
         "ttl\tvalue\tkey\t\r5\t1,\"😀\ta\t\r\tC:\\x64\tb\t\r",

@@ -42,7 +42,7 @@ public enum SaveStopped {
             guard let count = group.notApplied else { continue }
             note(
                 """
-                flotilla: \(group.title)'s node had \(count) commands in its log that it had not applied, and \
+                flotilla: \(group.title)'s node had \(counted(count, "command")) in its log that it had not applied, and \
                 they are not in \(out); to include them, start the node, stop it with SIGTERM, and retry
                 """)
         }
@@ -111,7 +111,7 @@ struct ArchiveSummary: Encodable {
     func write(asJSON: Bool) throws {
         let text =
             asJSON
-            ? try JSONText.pretty(self) : "\(path): \(titles); \(keys) keys, \(humanBytes(fileBytes))\n"
+            ? try JSONText.pretty(self) : "\(path): \(titles); \(counted(keys, "key")), \(humanBytes(fileBytes))\n"
         try StandardOutput.confirm(Array(text.utf8))
     }
 }

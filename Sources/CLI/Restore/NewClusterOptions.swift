@@ -62,8 +62,8 @@ package struct NewClusterOptions: ParsableArguments {
                 try Restore.run(backup, plan, to: out) { progress in
                     guard isTerminal else { return }
                     let line =
-                        "\r\(progress.nodes) of \(progress.nodesTotal) nodes, \(progress.families) of "
-                        + "\(progress.familiesTotal) families, \(progress.keys) keys "
+                        "\r\(progress.nodes) of \(counted(progress.nodesTotal, "node")), \(progress.families) of "
+                        + "\(counted(progress.familiesTotal, "family")), \(counted(progress.keys, "key")) "
                     StandardError.write(line)
                 }
             }
@@ -71,8 +71,8 @@ package struct NewClusterOptions: ParsableArguments {
         }
         if isTerminal { note("") }
         let lines = [
-            "\(out): \(done.nodes) nodes of cluster \(BytesText.hex(plan.clusterID)), config "
-                + "\(plan.map.number); \(done.keys) keys, \(humanBytes(done.bytes)) on all nodes; content hashes agree",
+            "\(out): \(counted(done.nodes, "node")) of cluster \(BytesText.hex(plan.clusterID)), config "
+                + "\(plan.map.number); \(counted(done.keys, "key")), \(humanBytes(done.bytes)) on all nodes; content hashes agree",
             "Start them with:",
         ]
         try StandardOutput.confirm(

@@ -1,6 +1,7 @@
 package import Engines
 package import FlotillaInspect
 internal import FoundationEssentials
+internal import Keyspace
 package import RaftLog
 
 extension ForcedRecovery {
@@ -53,7 +54,7 @@ package enum RecoveryText {
             let commands = group.unapplied.count { $0.kind == .command }
             lines.append(
                 """
-                  - \(group.unapplied.count) entries, \(commands) of them commands, from \
+                  - \(counted(group.unapplied.count, "entry")), \(commands) of them commands, from \
                 \(group.unapplied[0].index) on, are in the log and not known to be committed. They will be \
                 applied, although their clients may have seen an unknown outcome.
                 """)

@@ -127,7 +127,7 @@ public struct EntryReport: Encodable, Sendable {
             }
         case .adopt(let shard, let count):
             step("adopt", shard)
-            detail = "of \(count) shards"
+            detail = "of \(counted(count, "shard"))"
         case .prepare(let shard, let target):
             step("prepare", shard)
             detail = "for group \(target)"
@@ -149,7 +149,7 @@ public struct EntryReport: Encodable, Sendable {
         case .passTime: action = "passTime"
         case .activateVersion(let activation): (action, detail) = ("activateVersion", "version \(activation.version)")
         case .storePolicy(let policy): (action, detail) = ("storePolicy", "revision \(policy.revision)")
-        case .watch(let registration): (action, detail) = ("watch", "in \(registration.shards.count) shards")
+        case .watch(let registration): (action, detail) = ("watch", "in \(counted(registration.shards.count, "shard"))")
         case .discardHistory: action = "discardHistory"
         case .checkpoint: action = "checkpoint"
         case .abandon(let shard): step("abandon", shard)
@@ -164,7 +164,7 @@ public struct EntryReport: Encodable, Sendable {
         case .changeAuth(let change): (action, detail) = ("changeAuth", change.description)
         case .adoptState(let state): (action, detail) = ("adoptState", "config \(state.map.number)")
         case .initialize(let count, let cluster):
-            (action, detail) = ("initialize", "\(count) shards, cluster \(BytesText.hex(cluster))")
+            (action, detail) = ("initialize", "\(counted(count, "shard")), cluster \(BytesText.hex(cluster))")
         case .join(let groups):
             let list = groups.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value.joined(separator: ","))" }
             (action, detail) = ("join", list.joined(separator: " "))

@@ -69,7 +69,8 @@ public struct DiffReport: Encodable, Sendable, Equatable {
         _ progress: ReadProgress = ReadProgress(), _ found: (Difference) -> Void
     ) throws(EngineError) -> DiffReport {
         if let countA = try storeA.shardCount(), let countB = try storeB.shardCount(), countA != countB {
-            throw .mismatch("\(storeA.path) has \(countA) shards and \(storeB.path) \(countB): they can't be compared")
+            throw .mismatch(
+                "\(storeA.path) has \(counted(countA, "shard")) and \(storeB.path) \(countB): they can't be compared")
         }
         var report = DiffReport()
         let (groupsA, groupsB) = (try storeA.groups(selection.gid), try storeB.groups(selection.gid))

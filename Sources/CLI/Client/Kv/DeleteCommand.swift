@@ -40,7 +40,7 @@ struct DeleteCommand: AsyncParsableCommand, RedisKeyCommand {
             let range = redis.database.storedRange(prefix: name)
             let proceeds = yes ? true : try await confirm(range, client)
             deleted = proceeds ? try await delete(range, client) : 0
-            try cluster.confirm("deleted \(Self.keys(deleted))", ["deleted": deleted])
+            try cluster.confirm("deleted \(counted(deleted, "key"))", ["deleted": deleted])
         } else {
             deleted = try await client.delete(redis.database.storedKey(name)) ? 1 : 0
             try cluster.confirm(deleted > 0 ? "OK" : nil, ["existed": deleted > 0])
@@ -50,8 +50,6 @@ struct DeleteCommand: AsyncParsableCommand, RedisKeyCommand {
         throw Exit.notFound
     }
 
-    private static func keys(_ count: Int) -> String { "\(count) key\(count == 1 ? "" : "s")" }
-
     /// Returns false if the range is empty, and throws unless the user agrees.
     private func confirm(_ range: ScanRange, _ client: FlotillaClient) async throws -> Bool {
         var count = 0
@@ -60,7 +58,7 @@ struct DeleteCommand: AsyncParsableCommand, RedisKeyCommand {
             defer { bar.clear() }
             try await client.scanRecords(start: range.start, end: range.end, limit: .max, keysOnly: true) { pairs in
                 count += pairs.count
-                bar.show(0, of: 0, "counted \(count) keys")
+                bar.show(0, of: 0, "counted \(counted(count, "key"))")
                 return true
             }
         }
@@ -69,8 +67,8 @@ struct DeleteCommand: AsyncParsableCommand, RedisKeyCommand {
         let place = redis.database.isStandalone ? "Redis database \(redis.database.number)" : "the cluster"
         let selection =
             name.isEmpty
-            ? "everything in \(place) (\(Self.keys(count)))"
-            : "\(Self.keys(count)) with the prefix \"\(name)\" from \(place)"
+            ? "everything in \(place) (\(counted(count, "key")))"
+            : "\(counted(count, "key")) with the prefix \"\(name)\" from \(place)"
         guard isatty(STDIN_FILENO) == 1, StandardError.isTerminal else {
             note(
                 "flotilla: this would delete \(selection); \(name.isEmpty ? "" : "add --yes, or ")confirm on a terminal"
@@ -103,11 +101,11 @@ struct DeleteCommand: AsyncParsableCommand, RedisKeyCommand {
                 deleted += outcomes.count { $0?.answers.first == .done(true) }
                 if let error { throw error }
                 start = last.key + [0]
-                bar.show(0, of: 0, "deleted \(deleted) keys")
+                bar.show(0, of: 0, "deleted \(counted(deleted, "key"))")
             }
         } catch {
             if deleted > 0 || error.code != .failedPrecondition {
-                note("flotilla: the deletion stopped after at least \(Self.keys(deleted)); it is safe to repeat")
+                note("flotilla: the deletion stopped after at least \(counted(deleted, "key")); it is safe to repeat")
             }
             throw error
         }

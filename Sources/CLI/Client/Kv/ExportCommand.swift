@@ -47,14 +47,14 @@ struct ExportCommand: AsyncParsableCommand, RedisKeyCommand {
                     if StandardOutput.isReaderGone { return }
                     count += pairs.count
                     start = more ? pairs.last.map { $0.key + [0] } : nil
-                    bar.show(UInt64(shard.index), of: UInt64(shards.count), "exported \(count) keys")
+                    bar.show(UInt64(shard.index), of: UInt64(shards.count), "exported \(counted(count, "key"))")
                 }
             }
         } catch {
-            note("flotilla: the export is incomplete after \(count) keys")
+            note("flotilla: the export is incomplete after \(counted(count, "key"))")
             throw error
         }
-        note("exported \(count) keys")
+        note("exported \(counted(count, "key"))")
         guard count == 0 else { return }
         await cluster.suggestRedisDatabase(for: prefix.bytes, isPrefix: true, missedIn: redis.database, client)
     }

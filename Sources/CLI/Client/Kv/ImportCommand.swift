@@ -82,7 +82,8 @@ struct ImportCommand: AsyncParsableCommand {
                 + "that as part of the key; omit --redis-db for a file that was exported without it"
         }
         guard tagged < total, await cluster.isStandaloneRedis() == true else { return nil }
-        return "Redis clients will not see \(total - tagged) of \(total) records; to import for them, add --redis-db 0"
+        return
+            "Redis clients will not see \(total - tagged) of \(counted(total, "record")); to import for them, add --redis-db 0"
     }
 
     private func summarize(total: Int, expired: Int) throws {
@@ -91,8 +92,8 @@ struct ImportCommand: AsyncParsableCommand {
         } else {
             try StandardOutput.confirm(
                 dryRun
-                    ? "\(total) records are valid"
-                    : "imported \(total - expired) records"
+                    ? "the file is valid, and has \(counted(total, "record"))"
+                    : "imported \(counted(total - expired, "record"))"
                         + (expired > 0 ? "; skipped \(expired) that had expired" : ""))
         }
     }
@@ -108,15 +109,17 @@ struct ImportCommand: AsyncParsableCommand {
             if (try? write(open)) == nil || open.bytes > Self.spoolBytesMax { spool = nil }
         }
         var reader: RecordReader = RecordReader(input.lines(), isHex: hex, database: target.database)
-        var (count, tagged) = (0, 0)
+        var (count, tagged, totals) = (0, 0, TotalsRow())
         let bar: TerminalBar = TerminalBar()
         do throws(ImportError) {
             defer { bar.clear() }
             while let record = try reader.next() {
                 try keep { (spool) throws(ImportError) in try spool.append(record) }
                 count += 1
-                if target.database.clientKey(record.key).withUnsafeBytes(RedisDatabase.holding) != nil { tagged += 1 }
-                if count % Self.windowKeys == 0 { bar.show(0, of: 0, "checked \(count) records") }
+                let key = target.database.clientKey(record.key)
+                if key.withUnsafeBytes(RedisDatabase.holding) != nil { tagged += 1 }
+                totals.add(key: key, value: record.value)
+                if count % Self.windowKeys == 0 { bar.show(0, of: 0, "checked \(counted(count, "record"))") }
             }
             try keep { (spool) throws(ImportError) in try spool.finish() }
         } catch {
@@ -124,6 +127,11 @@ struct ImportCommand: AsyncParsableCommand {
             throw Exit.failed
         }
         for line in reader.titleLines { note("flotilla: skipping line \(line), which is above the header") }
+        if let key = totals.key {
+            note(
+                "flotilla: warning: the last row, \(key.debugDescription), is the sum of the other values, and is "
+                    + "imported as a key; if it is a spreadsheet's total, remove the row, or delete the key afterwards")
+        }
         if reader.isOldDump {
             let effect =
                 hex == true
@@ -170,10 +178,12 @@ struct ImportCommand: AsyncParsableCommand {
                     note("flotilla: warning: skipped part of \(name), which expired or was deleted during the import")
                 }
                 written = end
-                bar.show(UInt64(written), of: UInt64(total), "imported \(written) of \(total) records")
+                bar.show(UInt64(written), of: UInt64(total), "imported \(written) of \(counted(total, "record"))")
             }
         } catch {
-            note("flotilla: the import stopped after at least \(written) of \(total) records; it is safe to repeat")
+            note(
+                "flotilla: the import stopped after at least \(written) of \(counted(total, "record")); it is safe to repeat"
+            )
             guard let error = error as? ImportError else { throw error }
             note("flotilla: \(file)\(spool == nil ? " changed during the import" : ""): \(error.cause)")
             throw Exit.failed

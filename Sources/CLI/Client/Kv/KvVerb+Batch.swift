@@ -4,6 +4,7 @@ import Engines
 import FlotillaCommandSupport
 internal import FlotillaDataModel
 import FlotillaInspectCommands
+internal import Keyspace
 
 extension KvVerb {
     struct Batch: AsyncParsableCommand, RedisKeyCommand {
@@ -53,18 +54,18 @@ extension KvVerb {
             }
             let (inputEnd, lines) = feed.ended
             if let failure {
-                note("flotilla: \(lines) lines were executed; the remaining input was not read")
+                note("flotilla: executed \(counted(lines, "line")); the remaining input was not read")
                 throw failure
             }
             switch inputEnd {
             case .end: break
             case .failed(let failure):
-                note("flotilla: \(failure); before that \(lines) lines were executed")
+                note("flotilla: \(failure); before that, it executed \(counted(lines, "line"))")
                 throw Exit.failed
             case nil:
                 note(
                     """
-                    flotilla: standard output was closed; \(lines) lines were executed, and the remaining input \
+                    flotilla: standard output was closed; executed \(counted(lines, "line")), and the remaining input \
                     was not read
                     """)
                 throw Exit.failed

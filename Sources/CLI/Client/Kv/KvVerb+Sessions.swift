@@ -121,6 +121,6 @@ extension Array where Element == Row {
             return "\(row.shard)\t\(row.token)\t\(client)\t\(row.endsInSeconds) s\n"
         }
         try StandardOutput.write([UInt8](lines.joined().utf8))
-        if dropped { note("flotilla: dropped \(count) session\(count == 1 ? "" : "s")") }
+        if dropped { note("flotilla: dropped \(counted(count, "session"))") }
     }
 }

@@ -131,7 +131,7 @@ extension KvVerb {
         static let configuration = CommandConfiguration(
             commandName: "ttl", abstract: "Print a key's remaining TTL in seconds; exit code 2 if the key is absent.",
             discussion: """
-                For a key that never expires, it prints the word "endless". --set and --remove change the TTL first.
+                For a key that never expires, it prints "no expiry". --set and --remove change the TTL first.
 
                 Example:
                   flotilla kv ttl session --set 1h
@@ -169,7 +169,7 @@ extension KvVerb {
         }
 
         private static func text(_ remaining: FlotillaClient.Remaining) -> String {
-            guard case .time(let time) = remaining else { return "endless" }
+            guard case .time(let time) = remaining else { return "no expiry" }
             let milliseconds = time.milliseconds
             let fraction = String(milliseconds % 1_000 + 1_000).dropFirst()
             return "\(milliseconds / 1_000).\(fraction)"

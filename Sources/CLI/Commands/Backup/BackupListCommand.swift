@@ -4,6 +4,7 @@ import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaPlacement
 import FlotillaSharding
+internal import Keyspace
 
 /// One backup in the output of `backup list` and `backup now`.
 struct BackupRow: Encodable {
@@ -44,7 +45,7 @@ extension LogReport {
             windows.map { "restorable: \($0.text)" + ($0.endedBy.map { "; it ends because \($0)" } ?? "") }
             + (windows.isEmpty ? ["no time is restorable until the next backup"] : [])
             + damage.filter { problem in !windows.contains { $0.endedBy == problem } }
-        let size = "\(segments) \(segments == 1 ? "segment" : "segments"), \(humanBytes(bytes))"
+        let size = "\(counted(segments, "segment")), \(humanBytes(bytes))"
         return "archived log in \(location): \(size)\n" + lines.map { "  \($0)\n" }.joined()
     }
 }

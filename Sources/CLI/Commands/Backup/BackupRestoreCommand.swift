@@ -11,6 +11,7 @@ import FlotillaLogArchive
 import FlotillaPlacement
 import FlotillaRestoreCommands
 import FoundationEssentials
+internal import Keyspace
 
 struct BackupRestoreCommand: AsyncParsableCommand, RedisKeyCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
@@ -194,7 +195,7 @@ struct BackupRestoreCommand: AsyncParsableCommand, RedisKeyCommand {
             expired: summary.expired, overwritten: overwrites ? summary.kept : nil)
         if summary.keys == 0 { note("the backup has no keys; `flotilla backup list` shows earlier backups") }
         if cluster.format == .json { return try confirmJSON(output) }
-        var text = "\(dryRun ? "would restore" : "restored") \(output.restored) of \(output.keys) keys"
+        var text = "\(dryRun ? "would restore" : "restored") \(output.restored) of \(counted(output.keys, "key"))"
         if let count = output.overwritten { text += ", and overwrite \(count)" }
         if output.kept > 0 { text += "; \(output.kept) exist and keep their values (see --existing)" }
         if output.expired > 0 { text += "; \(output.expired) have expired" }

@@ -88,14 +88,14 @@ struct SnapshotVerb: AsyncParsableCommand {
                     try OfflineCopy.convert(from: from, to: to, engine: kind) { progress in
                         guard isTerminal else { return }
                         let line =
-                            "\r\(progress.families) of \(progress.familiesTotal) families, \(progress.keys) keys "
+                            "\r\(progress.families) of \(counted(progress.familiesTotal, "family")), \(counted(progress.keys, "key")) "
                         StandardError.write(line)
                     }
                 }
             }
             if isTerminal { note("") }
             try StandardOutput.confirm(
-                "\(to): \(identity.summary)\n\(copied.families) families, \(copied.keys) keys, "
+                "\(to): \(identity.summary)\n\(counted(copied.families, "family")), \(counted(copied.keys, "key")), "
                     + "\(humanBytes(copied.bytes)); content hashes agree")
         }
     }

@@ -131,7 +131,7 @@ struct BenchVerb: AsyncParsableCommand {
                 if bench.work.isYCSB, !loaded, results.isEmpty {
                     var load: ClusterBench = bench
                     (load.work, load.clients, load.rate) = (.load, 16, nil)
-                    note("loading \(keySpace) keys")
+                    note("loading \(counted(keySpace, "key"))")
                     try Self.checkLoad(await load.run(on: target, progress: show))
                 }
                 let result =

@@ -76,7 +76,7 @@ func phaseName(_ phase: ShardMap.Move.Phase) -> String {
 
 func configText(_ config: HeldMap) -> String {
     let map = config.map
-    var text = "config \(map.number), \(map.shardCount) shards, \(map.groups.count) groups\n"
+    var text = "config \(map.number), \(counted(map.shardCount, "shard")), \(counted(map.groups.count, "group"))\n"
     for (gid, group) in map.groups.sorted(by: { $0.key < $1.key }) {
         let weight = group.weight == .one ? "" : "  (weight \(group.weight))"
         text +=

@@ -55,7 +55,7 @@ private struct VersionOutput: Encodable {
     var line: String {
         let time = changedAtMs.map { timeText($0) + "  " } ?? ""
         return
-            "\(time)config \(config): \(changes.isEmpty ? "nothing that concerns clients" : changes.joined(separator: "; "))\n"
+            "\(time)config \(config): \(changes.isEmpty ? "no change to groups or shards" : changes.joined(separator: "; "))\n"
     }
 }
 
@@ -76,7 +76,7 @@ extension MapChange.GroupEvent {
         switch self {
         case .joined(let addresses): "joined with \(addresses.joined(separator: ", "))"
         case .leaves: "is leaving"
-        case .stays: "stays after all"
+        case .stays: "is no longer leaving"
         case .left: "has left"
         case .isAt(let addresses): "is now at \(addresses.joined(separator: ", "))"
         case .saidWhoItIs: "reported its identity"
@@ -91,13 +91,13 @@ extension MapChange.ShardEvent {
         switch self {
         case .begins(let gid): "created empty in group \(gid)"
         case .moves(let source, let target):
-            source == .none ? "on the way to group \(target)" : "on the way from group \(source) to group \(target)"
+            source == .none ? "migrating to group \(target)" : "migrating from group \(source) to group \(target)"
         case .arrived(let gid): "served by group \(gid)"
         case .collected(let gid): "removed from group \(gid)"
-        case .isToStay(let gid): "to stay at group \(gid)"
+        case .isToStay(let gid): "aborting the migration from group \(gid)"
         case .wasRejected(let gid): "rejected by group \(gid)"
         case .stays(let gid): "stays at group \(gid)"
-        case .goesBack(let gid): "goes back to group \(gid), as it was frozen there, or empty if that copy was removed"
+        case .goesBack(let gid): "returns to group \(gid) with its frozen copy, or empty if that was removed"
         case .belongsToNobody: "belongs to no group"
         case .pinned(let gid): "pinned to group \(gid)"
         case .unpinned: "no longer pinned"

@@ -85,7 +85,7 @@ extension PlacementPlan {
         case .groupLeaves: "group \(move.from) leaves"
         case .groupIsDrained: "group \(move.from) is drained"
         case .groupHasMore:
-            "group \(move.from) has \(before[move.from, default: 0]) shards, and its part is "
+            "group \(move.from) has \(counted(before[move.from, default: 0], "shard")), and its part is "
                 + "\(after[move.from, default: 0])"
         }
     }

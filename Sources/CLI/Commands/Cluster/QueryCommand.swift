@@ -22,7 +22,7 @@ struct QueryCommand: AsyncParsableCommand {
         if byShard { return try StandardOutput.write(configText(config)) }
         let map = config.map
         let locations = await GroupLocations(map, asking: number == nil ? Array(map.groups.keys) : [], cluster, client)
-        let heading = "config \(map.number), \(map.shardCount) shards\n"
+        let heading = "config \(map.number), \(counted(map.shardCount, "shard"))\n"
         try StandardOutput.write(heading + table(map, locations) + remarks(config).map { $0 + "\n" }.joined())
     }
 

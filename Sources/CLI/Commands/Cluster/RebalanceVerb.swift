@@ -58,7 +58,8 @@ extension ControllerVerb {
             if cluster.format == .json {
                 try confirmJSON(plan.only(moved))
             } else {
-                try StandardOutput.confirm("\(isWhole ? "OK, " : "")\(moved.count) of \(plan.moves.count) shards moved")
+                try StandardOutput.confirm(
+                    "\(isWhole ? "OK, " : "")\(moved.count) of \(counted(plan.moves.count, "shard")) moved")
             }
             if !isWhole { throw Exit.failed }
         }

@@ -137,7 +137,7 @@ struct StatusOutput: Encodable {
 
     private static func text(of data: Contents) -> String {
         let qualifier = data.uncountedShards > 0 ? "at least " : data.keysEstimated ? "about " : ""
-        let keys = qualifier + counted(Int(clamping: data.keys), "key")
+        let keys = qualifier + counted(data.keys, "key")
         let gap = data.uncountedShards > 0 ? "; \(counted(data.uncountedShards, "shard")) could not be counted" : ""
         return "\(keys) in \(counted(data.shards, "shard")) and \(counted(data.groups, "group")), "
             + "using about \(humanBytes(data.bytes)) of storage" + gap
@@ -157,5 +157,3 @@ struct StatusOutput: Encodable {
             + (backupSchedule == "paused" ? "; the schedule is paused" : "")
     }
 }
-
-private func counted(_ count: Int, _ noun: String) -> String { "\(count) \(noun)\(count == 1 ? "" : "s")" }

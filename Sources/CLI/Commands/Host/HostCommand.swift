@@ -35,7 +35,7 @@ struct HostCommand: AsyncParsableCommand {
             let (active, replicas) = (registry.hosts.count { $0.state == .active }, registry.settings.replicas)
             if !cancel, active < replicas {
                 note(
-                    "\(active) hosts cannot hold \(replicas) replicas, so this waits; add a host, lower the count with "
+                    "\(counted(active, "host")) cannot hold \(counted(replicas, "replica")), so this waits; add a host, lower the count with "
                         + "`flotilla host set --replicas \(max(1, active)) --force`, or repeat the command with --cancel"
                 )
             }

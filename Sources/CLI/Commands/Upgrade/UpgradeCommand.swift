@@ -76,7 +76,7 @@ struct UpgradeCommand: AsyncParsableCommand {
                     if let alarm = survey.statuses.values.lazy.flatMap(\.alarms).first {
                         throw ClientError(.failedPrecondition, "cannot finalize during an alarm: \(alarm.message)")
                     }
-                    note("phase 1: raising the directory format of \(nodes.count) nodes")
+                    note("phase 1: raising the directory format of \(counted(nodes.count, "node"))")
                     for node in nodes { try await client.prepare(target, of: survey.party(node.gid), at: node.address) }
                     return "version \(target) is not active yet"
                 case .activate:

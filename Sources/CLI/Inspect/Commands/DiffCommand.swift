@@ -4,6 +4,7 @@ internal import FlotillaCommandSupport
 internal import FlotillaDataModel
 internal import FlotillaInspect
 internal import FlotillaLogArchive
+internal import Keyspace
 
 /// `flotilla snapshot diff`.
 public struct DiffCommand: ReadingCommand {
@@ -95,7 +96,7 @@ public struct DiffCommand: ReadingCommand {
         let differing = report.shards.filter { !$0.isEqual }
         let equal = report.shards.reduce(0) { $0 + $1.equal }
         guard !differing.isEmpty else {
-            return text + "equal: \(equal) keys in \(report.shards.count) shards\n"
+            return text + "equal: \(counted(equal, "key")) in \(counted(report.shards.count, "shard"))\n"
         }
         let all = differing.reduce(0) { $0 + $1.onlyInA + $1.onlyInB + $1.differs }
         if all > UInt64(listed.count) { text += "and \(all - UInt64(listed.count)) more\n" }
@@ -104,6 +105,6 @@ public struct DiffCommand: ReadingCommand {
             table.rows.append(
                 ["\(shard.shard)", "\(shard.equal)", "\(shard.differs)", "\(shard.onlyInA)", "\(shard.onlyInB)"])
         }
-        return text + table.text + "different: \(differing.count) of \(report.shards.count) shards\n"
+        return text + table.text + "different: \(differing.count) of \(counted(report.shards.count, "shard"))\n"
     }
 }

@@ -3,6 +3,7 @@ internal import Engines
 internal import FlotillaBackup
 internal import FlotillaCommandSupport
 internal import FlotillaInspect
+internal import Keyspace
 
 /// `flotilla snapshot verify`.
 public struct VerifyCommand: ReadingCommand {
@@ -91,7 +92,7 @@ public struct VerifyCommand: ReadingCommand {
         for finding in report.damage { text += "damaged  \(finding.place): \(finding.problem)\n" }
         if report.furtherDamage > 0 { text += "damaged  and \(report.furtherDamage) more findings\n" }
         for finding in report.warnings { text += "warning  \(finding.place): \(finding.problem)\n" }
-        let read = "\(report.keys) keys, \(humanBytes(report.bytes)) read"
+        let read = "\(counted(report.keys, "key")), \(humanBytes(report.bytes)) read"
         switch report.verdict {
         case .good: text += "\(report.path): good; \(read)\n"
         case .unsealed: text += "\(report.path): readable, not sealed; \(read)\n"

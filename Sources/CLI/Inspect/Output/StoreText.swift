@@ -77,7 +77,7 @@ struct StoreText {
 
     private func log(_ log: GroupReport.LogRange) -> String {
         guard log.entries > 0 else { return "empty, after entry \(log.base.index), term \(log.base.term)" }
-        return "\(log.firstIndex) to \(log.lastIndex), last term \(log.lastTerm), \(log.entries) entries, "
+        return "\(log.firstIndex) to \(log.lastIndex), last term \(log.lastTerm), \(counted(log.entries, "entry")), "
             + humanBytes(log.bytes)
     }
 
@@ -114,7 +114,8 @@ struct StoreText {
             table.rows.append(row)
         }
         let biggest = shards.flatMap { shard in (shard.contents?.biggest ?? []).map { (shard.shard, $0) } }
-        var text = "  \(shards.count - gone.count) of \(count) shards\n" + (table.rows.isEmpty ? "" : table.text)
+        var text =
+            "  \(shards.count - gone.count) of \(counted(count, "shard"))\n" + (table.rows.isEmpty ? "" : table.text)
         if !empty.isEmpty { text += "  empty shards: \(rangesText(empty.map(\.index)))\n" }
         if !gone.isEmpty { text += "  migrated away: \(rangesText(gone.map(\.index)))\n" }
         if listsBiggest, !biggest.isEmpty {
@@ -148,7 +149,7 @@ struct StoreText {
     }
 
     private func map(_ map: ShardMapReport) -> String {
-        var text = "  config \(map.configNumber), \(map.configs) kept, \(map.shards.count) shards\n"
+        var text = "  config \(map.configNumber), \(map.configs) kept, \(counted(map.shards.count, "shard"))\n"
         text +=
             TableText(
                 header: ["GROUP", "SHARDS", "ADDRESSES", "SERVES"],

@@ -11,7 +11,7 @@ struct StoreSummary {
     let hex: HexOption
 
     var headline: String {
-        report.summary.map { "\($0.keys) \($0.keys == 1 ? "key" : "keys"), \(size($0.bytes))" }
+        report.summary.map { "\(counted($0.keys, "key")), \(size($0.bytes))" }
             ?? (report.groups.allSatisfy { $0.gid == .controller } ? "no keys" : "keys not counted")
     }
 

@@ -1,4 +1,5 @@
 internal import FlotillaDataModel
+internal import Keyspace
 
 /// Maps stored keys to the databases of standalone Redis mode, for a dump.
 package struct DatabaseSelector {
@@ -19,7 +20,7 @@ package struct DatabaseSelector {
             return "keys keep their {dbN} prefix; give --redis-db all to load them into a standalone server"
         }
         guard skippedKeys > 0 else { return nil }
-        return "skipped \(skippedKeys) \(skippedKeys == 1 ? "key" : "keys") without a {dbN} prefix; "
+        return "skipped \(counted(skippedKeys, "key")) without a {dbN} prefix; "
             + "omit --redis-db to dump all keys"
     }
 

@@ -129,7 +129,7 @@ package struct IntoOptions: ParsableArguments {
 
     static func text(_ summary: IntoSummary, _ request: IntoRequest, _ seconds: Double) -> String {
         let place = request.prefix.isEmpty ? "in place" : "under \"\(BytesText.escaped(request.prefix))\""
-        var text = "\(request.archive): \(summary.keys) keys, \(humanBytes(summary.bytes)), are in cluster "
+        var text = "\(request.archive): \(counted(summary.keys, "key")), \(humanBytes(summary.bytes)), are in cluster "
         text += "\(summary.clusterId) \(place)"
         if request.database.isStandalone { text += " in Redis database \(request.database.number)" }
         if request.existing == .keep { text += "; \(summary.kept) of them already existed and kept their values" }

@@ -150,7 +150,7 @@ package struct IntoRun {
             throw IntoError(Exit.failed.rawValue, refusal)
         }
         if let found {
-            say("resuming after \(found.answered.keys) of \(found.keysTotal) keys (\(path))")
+            say("resuming after \(found.answered.keys) of \(counted(found.keysTotal, "key")) (\(path))")
         } else if case .groups(let gids) = request.selection, request.prefix.isEmpty {
             try engine { () throws(EngineError) in try keys.placement.checkUnchanged(gids, in: map) }
         }
@@ -389,12 +389,13 @@ package struct IntoRun {
         let place = answered.last.map { ", shard \($0.shard)" } ?? ""
         bar.show(
             answered.bytes, of: progress.bytesTotal,
-            "\(answered.keys) of \(progress.keysTotal) keys, \(humanBytes(answered.bytes)), \(rate) keys/s\(place)")
+            "\(answered.keys) of \(counted(progress.keysTotal, "key")), \(humanBytes(answered.bytes)), \(rate) keys/s\(place)"
+        )
     }
 
     private func resumeHint(_ window: PutWindow) -> String {
         guard !request.isDryRun else { return "nothing was written" }
-        return "\(window.answered.keys) keys are restored; repeat the command"
+        return "restored \(counted(window.answered.keys, "key")); repeat the command"
             + (request.progressPath.map { " to resume (\($0))" } ?? " with the location \(request.archive)")
     }
 

@@ -195,6 +195,6 @@ extension PlanningRound {
     }
 
     private mutating func noteMigrations(count: Int) {
-        note("cluster", "migrating \(count) shard\(count == 1 ? "" : "s")")
+        note("cluster", "migrating \(counted(count, "shard"))")
     }
 }

@@ -155,7 +155,11 @@ extension PlanningRound {
         // The first write must not depend on a controller with a single replica.
         let isControllerReady = registry[group: .controller]?.members.count ?? 0 >= wanted
         guard isControllerReady, isFirst || (areHostsSettled && !hasAdoptedGroupNodes) else {
-            note("cluster", "new groups are created once the hosts and their replicas are stable")
+            let awaited =
+                !isControllerReady
+                ? "the controller has \(counted(wanted, "replica"))"
+                : areHostsSettled ? "the adopted groups run on hosts" : "all hosts have been up for a few seconds"
+            note("cluster", "waiting to create groups until \(awaited)")
             return true
         }
         let count = isFirst ? missing : fitting(missing)

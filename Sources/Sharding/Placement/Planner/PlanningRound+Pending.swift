@@ -222,7 +222,7 @@ extension PlanningRound {
         let mayBeOnlyCopy =
             isLost(surplus) && (shrinks || view.healthy(others).count < 2)
             && others.contains { status(of: $0)?.alarms.contains { $0.kind == .unverifiedSnapshot } == true }
-        let goal = "going to \(wanted) replica\(wanted == 1 ? "" : "s")"
+        let goal = "going to \(counted(wanted, "replica"))"
         if shrinks, !mayBeOnlyCopy, !awaitCheck(of: group, view, before: goal) { return true }
         guard isLost(surplus) ? keepsQuorum : mayLeave(surplus, group, view) else {
             explainStay(of: surplus, in: group, view)

@@ -45,7 +45,7 @@ extension PlanningRound {
                 guard let report = report(of: replica), report.condition == .running else { continue }
                 if let problem = report.problem { wait(group.name, "on \(place(of: replica)), \(problem)") }
                 if report.restart == .convert, group.members.count < wanted {
-                    wait(group.name, "the conversion on \(place(of: replica)) needs all \(wanted) replicas")
+                    wait(group.name, "the conversion on \(place(of: replica)) needs all \(counted(wanted, "replica"))")
                 }
             }
             if let lost = group.members.first(where: isLost) {
@@ -109,7 +109,7 @@ extension PlanningRound {
     }
 
     private mutating func start(_ need: Need, of group: ManagedGroup, replacing old: ManagedReplica?) {
-        let goal = old.map { "replace the replica on \(place(of: $0))" } ?? "reach \(wanted) replicas"
+        let goal = old.map { "replace the replica on \(place(of: $0))" } ?? "reach \(counted(wanted, "replica"))"
         // Adopted nodes find the controller by their flags.
         if need == .drain, group.gid == .controller, old?.host == nil, hasAdoptedGroupNodes {
             return note(group.name, "it moves after the shard groups")

@@ -25,7 +25,8 @@ extension ReplicaPlanner {
         guard count > limit else { return }
         throw KvError(
             .failedPrecondition,
-            "these hosts can run at most \(limit) groups of \(replicas) replicas; set fewer --groups, or add hosts")
+            "these hosts can run at most \(counted(limit, "group")) of \(counted(replicas, "replica")); set fewer --groups, or add hosts"
+        )
     }
 
     private func problem(raisingTo count: Int, in registry: HostRegistry, now: UInt64) -> String? {

@@ -68,7 +68,8 @@ package struct HostReadiness: Sendable {
         {
             return "it still votes beside \(other.name) on the same host"
         }
-        return hasQuorum && own.lastApplied < committed ? "it is \(committed - own.lastApplied) entries behind" : nil
+        return hasQuorum && own.lastApplied < committed
+            ? "it is \(counted(committed - own.lastApplied, "entry")) behind" : nil
     }
 }
 

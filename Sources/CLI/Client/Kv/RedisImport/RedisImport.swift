@@ -77,7 +77,9 @@ struct RedisImport {
             // Keys that moved to a node after its scan caused no redirection.
             if !owners.isEmpty, try await source.slotOwners() != owners { throw RedisSourceError.resharded }
         } catch  where !isDryRun {
-            note("flotilla: the import stopped after at least \(passes[0].counts.succeeded) keys; it is safe to repeat")
+            note(
+                "flotilla: the import stopped after at least \(counted(passes[0].counts.succeeded, "key")); it is safe to repeat"
+            )
             throw error
         }
         await client?.shutdown()

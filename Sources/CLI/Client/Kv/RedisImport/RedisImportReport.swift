@@ -1,5 +1,6 @@
 internal import FlotillaCommandSupport
 internal import FlotillaInspect
+internal import Keyspace
 
 /// The progress and the output of an import from Redis.
 final class RedisImportReport {
@@ -28,7 +29,9 @@ final class RedisImportReport {
     init(format: OutputFormat) { self.format = format }
 
     func showProgress(_ action: String, keys: Int, items: Int = 0) {
-        let text = "\(action) \(keys) of about \(estimatedKeys) keys" + (items > 0 ? ", and \(items) items" : "")
+        let text =
+            "\(action) \(keys) of about \(counted(estimatedKeys, "key"))"
+            + (items > 0 ? ", and \(counted(items, "item"))" : "")
         bar.show(UInt64(keys), of: estimatedKeys, text)
         guard !StandardError.isTerminal, .now - loggedAt >= Self.logInterval else { return }
         loggedAt = .now
@@ -67,7 +70,11 @@ final class RedisImportReport {
             }
             return try confirmJSON(summary)
         }
-        var parts = [isDryRun ? "\(read.succeeded + read.different) keys fit" : "imported \(read.succeeded) keys"]
+        var parts = [
+            isDryRun
+                ? "\(counted(read.succeeded + read.different, "key")) would fit"
+                : "imported \(counted(read.succeeded, "key"))"
+        ]
         if read.expired > 0 { parts.append("\(read.expired) expired or were deleted meanwhile") }
         if read.skipped > 0 { parts.append("\(isDryRun ? "would skip" : "skipped") \(read.skipped), listed above") }
         if let verified { parts.append("\(verified.succeeded) are equal and \(verified.different) differ") }
