@@ -1,5 +1,5 @@
 package import Engines
-internal import FlotillaCommandSupport
+internal import FlotillaSystem
 package import FoundationEssentials
 internal import Glibc
 internal import Synchronization

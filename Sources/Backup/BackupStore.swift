@@ -1,6 +1,7 @@
 internal import Engines
 internal import FlotillaInspect
 package import FlotillaPlacement
+internal import FlotillaSystem
 internal import FoundationEssentials
 internal import Glibc
 

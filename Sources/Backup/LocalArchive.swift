@@ -1,9 +1,8 @@
-internal import ArgumentParser
 internal import Engines
-internal import FlotillaCommandSupport
 internal import FlotillaInspect
-package import FlotillaLogArchive
 internal import FlotillaPlacement
+internal import FlotillaSystem
+package import FlotillaTransfer
 internal import FoundationEssentials
 internal import Keyspace
 
@@ -69,13 +68,6 @@ package final class LocalArchive {
             $0.hasPrefix(BackupLayout.clusterPrefix) || $0.hasSuffix(BackupLayout.markerSuffix)
         }
             == true
-    }
-
-    /// The `transform` of an argument that is a path or an S3 URL.
-    @Sendable package static func argument(_ text: String) throws -> String {
-        if isRemote(text) { return try ArgumentText.plain(text) }
-        guard !text.lowercased().hasPrefix("s3:") else { throw ValidationError("an S3 URL begins with s3://") }
-        return try ArgumentText.path(text)
     }
 
     /// Names the URL in place of the downloaded copy.

@@ -1,5 +1,5 @@
 internal import Engines
-internal import FlotillaCommandSupport
+internal import FlotillaSystem
 internal import FoundationEssentials
 
 /// Access to S3. The endpoint and keys are required and rclone's configuration file is ignored, so it never contacts a

@@ -1,7 +1,7 @@
 internal import Dispatch
 internal import Engines
-internal import FlotillaCommandSupport
 internal import FlotillaPlacement
+internal import FlotillaSystem
 internal import FoundationEssentials
 internal import Glibc
 internal import Keyspace

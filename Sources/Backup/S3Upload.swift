@@ -1,6 +1,7 @@
 internal import Engines
 package import FlotillaInspect
 package import FlotillaPlacement
+internal import FlotillaSystem
 internal import FlotillaTransfer
 
 /// Uploads an archive's chunks in batches while further ones are written, and then deletes the local files.

@@ -1,3 +1,4 @@
+package import FlotillaSystem
 internal import Glibc
 
 /// What an engine can answer instead of doing what was asked.
@@ -59,4 +60,18 @@ extension EngineError {
     package static let divergedCopy: EngineError = .mismatch(
         "it has committed writes that its leader lacks, probably because another replica started from an older copy of "
             + "its disk; keep its directory, which may have the only copy of them")
+}
+
+extension EngineError {
+    /// One line that names the thing and the remedy, from a command that works on stopped nodes.
+    package var sentence: String {
+        guard case .locked(let path, _) = self else { return description }
+        guard let identity = try? NodeDirectory.identity(at: path) else { return description }
+        return "\(self), or save a snapshot while it runs (flotilla snapshot save --endpoints HOST:PORT --group "
+            + "\(identity.groupId) --out SNAPSHOT)"
+    }
+
+    package init(_ failure: ThreadFailure) {
+        self = .io(place: "starting the thread \(failure.name)", errno: failure.errno)
+    }
 }

@@ -1,4 +1,5 @@
 internal import Engines
+internal import FlotillaSystem
 internal import Glibc
 
 /// The user who receives the files that an offline command creates as root.

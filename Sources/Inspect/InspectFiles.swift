@@ -1,4 +1,5 @@
 package import Engines
+internal import FlotillaSystem
 internal import FoundationEssentials
 internal import Glibc
 

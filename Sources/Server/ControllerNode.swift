@@ -1,7 +1,6 @@
 internal import Client
 internal import Engines
-internal import FlotillaAdmission
-internal import FlotillaHTTPService
+internal import FlotillaListeners
 internal import FlotillaPipeline
 internal import FlotillaSharding
 internal import Keyspace

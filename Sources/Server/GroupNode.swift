@@ -1,8 +1,7 @@
 internal import Bytes
 internal import Client
 internal import Engines
-internal import FlotillaAdmission
-internal import FlotillaHTTPService
+internal import FlotillaListeners
 internal import FlotillaPipeline
 internal import FlotillaSharding
 internal import FlotillaTransfer

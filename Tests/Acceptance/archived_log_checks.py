@@ -313,10 +313,15 @@ def archived_log_lists_a_backlog_in_order_and_restores_one_group(engine):
         groups = [row["position"].split(":")[0] for row in rows]
         for database in DATABASES:
             line.pipeline(("SELECT", database), ("DEL", "counter"))
-        cluster.run("snapshot", "restore", "--from", target, "--at", point, "--in-place", "--only-group", groups[0],
+
+        def restored():
+            return [line.pipeline(("SELECT", database), ("GET", "counter"))[1] == b"$1" for database in DATABASES]
+
+        cluster.run("backup", "restore", "--at", point, "--only-group", groups[0])
+        require(restored() == [group == groups[0] for group in groups] and not all(restored()), [restored(), groups])
+        cluster.run("snapshot", "restore", "--from", target, "--at", point, "--in-place", "--only-shard", "0-3",
                     "--progress", f"{cluster.path}/progress")
-        restored = [line.pipeline(("SELECT", database), ("GET", "counter"))[1] == b"$1" for database in DATABASES]
-        require(restored == [group == groups[0] for group in groups] and not all(restored), [restored, groups])
+        require(all(restored()), restored())
 
 
 @check(["lmdb"])

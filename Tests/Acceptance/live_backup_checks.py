@@ -127,7 +127,7 @@ def a_live_node_is_saved_under_writes(engine):
             out = os.path.join(cluster.path, "led")
             before = list(writers.acknowledged)
             text = cluster.run("snapshot", "save", "--endpoint", leader.address, "--out", out).decode()
-            require(f"(leader, node {leader.number})" in text, f"the output names no leader: {text}")
+            require(f"(leader, replica {leader.number})" in text, f"the output names no leader: {text}")
             require_acknowledged(values(cluster, out), before)
         writers.verify()
         # The controller too.

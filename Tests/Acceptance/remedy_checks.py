@@ -293,7 +293,8 @@ def lost_group_of_managed_hosts_is_reloaded_from_a_backup(engine):
         expect(command, ["controller", "give-up", gid, "--lose-data"])
         cluster.run(*command)
         expect(remedy(cluster, "noLeader"), ["host", "list"])
-        cluster.run("snapshot", "restore", "--from", backup, "--in-place", "--only-group", gid, timeout=180)
+        restored = cluster.json("backup", "restore", backup, "--only-group", gid, timeout=180)
+        require(0 < restored["keys"] == restored["restored"] < len(keys), restored)
 
         expect(cluster.contents(), keys)
         cluster.run("host", "remove", lost["id"])

@@ -23,7 +23,7 @@ from harness import ROOT, Cluster, built, require
 KINDS = {1: "allocation", 2: "lookup", 3: "read"}
 ROW = struct.Struct("=3Q13Q")
 with open(os.path.join(ROOT, "Package.swift")) as manifest:
-    OURS = set(re.findall(r'\.target\(\s*name: "(\w+)"', manifest.read()))
+    OURS = set(re.findall(r'\bmodule\(\s*"(\w+)"', manifest.read()))
 
 
 def module(symbol):

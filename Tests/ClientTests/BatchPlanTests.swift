@@ -1,6 +1,6 @@
 import Bytes
-import FlotillaDataClient
 import FlotillaDataModel
+import FlotillaOperations
 import Keyspace
 import Testing
 

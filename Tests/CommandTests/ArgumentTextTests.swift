@@ -1,5 +1,6 @@
 import ArgumentParser
 import FlotillaCommandSupport
+import FlotillaSystem
 import Testing
 
 /// Bytes of arguments, on their way through a parser that wants strings.

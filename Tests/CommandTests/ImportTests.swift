@@ -1,5 +1,7 @@
 import FlotillaClientCommands
+import FlotillaInspect
 import FlotillaInspectCommands
+import FlotillaOperations
 import Keyspace
 import Testing
 

@@ -1,4 +1,4 @@
-import FlotillaWorkloads
+import FlotillaBench
 import Foundation
 import Testing
 

@@ -1,4 +1,5 @@
 import FlotillaCommandSupport
+import FlotillaSystem
 import Testing
 
 @Suite struct PasswordFileTests {

@@ -2,6 +2,7 @@ import ArgumentParser
 import FlotillaClientCommands
 import FlotillaDataModel
 import FlotillaInspectCommands
+import FlotillaOperations
 import Keyspace
 import Testing
 

@@ -1,6 +1,7 @@
 import ArgumentParser
 import FlotillaClientCommands
 import FlotillaDataModel
+import FlotillaOperations
 import Keyspace
 import Testing
 
@@ -92,7 +93,7 @@ import Testing
         #expect(url.usesTLS && url.address == Address(host: "::1", port: 6379) && url.database == 3)
         #expect(url.user == Array("ann".utf8) && url.password == Array("p/:@/x".utf8))
         for text in ["localhost:1", "redis://", "redis://h:0", "redis://h/-1", "redis://%@h", "redis://h?db=1"] {
-            #expect(throws: ValidationError.self) { try RedisURL(text) }
+            #expect(throws: ImportError.self) { try RedisURL(text) }
         }
     }
 }

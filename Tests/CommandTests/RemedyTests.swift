@@ -19,7 +19,7 @@ import Testing
         }
     }
 
-    @Test(arguments: ["Health", "Sharding", "Server", "Dashboard/Model", "CLI/Commands/Host"])
+    @Test(arguments: ["Sharding", "Server", "Dashboard/Model", "CLI/Commands/Host"])
     func everyPrintedCommandParses(directory: String) throws {
         let root = "\(Self.sources)/\(directory)"
         let files = try FileManager.default.subpathsOfDirectory(atPath: root).filter { $0.hasSuffix(".swift") }

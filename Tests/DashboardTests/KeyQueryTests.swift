@@ -1,5 +1,5 @@
 import FlotillaDashboard
-import FlotillaHTTPService
+import FlotillaListeners
 import Testing
 
 @Suite struct KeyQueryTests {

@@ -1,5 +1,5 @@
 import FlotillaDashboard
-import FlotillaHTTPService
+import FlotillaListeners
 import Testing
 
 /// Pages of other sites must neither read nor act through a browser that can reach the dashboard.

@@ -1,8 +1,9 @@
 import ArgumentParser
 import Engines
+import FlotillaBackup
 import FlotillaDataModel
 import FlotillaInspect
-import FlotillaRestoreCommands
+import FlotillaInspectCommands
 import Foundation
 import Keyspace
 import Synchronization

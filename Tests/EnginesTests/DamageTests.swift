@@ -1,5 +1,5 @@
 import Engines
-import FlotillaEngineFaults
+import FlotillaEngineFixtures
 import FlotillaTestTraits
 import Testing
 

@@ -1,5 +1,6 @@
 import EngineConformance
 import Engines
+import FlotillaSystem
 import Testing
 
 /// Implements only the requirements without a default.

@@ -1,5 +1,6 @@
 import EngineConformance
 import Engines
+import FlotillaSystem
 import FlotillaTestTraits
 import Foundation
 import Testing

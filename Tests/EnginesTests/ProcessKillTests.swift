@@ -1,6 +1,6 @@
 import EngineConformance
 import Engines
-import FlotillaEngineFaults
+import FlotillaEngineFixtures
 import Foundation
 import Testing
 

@@ -1,7 +1,8 @@
 #if RocksDB
     import EngineConformance
-    import FlotillaEngineFaults
     import Engines
+    import FlotillaEngineFixtures
+    import FlotillaSystem
     import Foundation
     import Testing
 

@@ -1,5 +1,6 @@
 #if RocksDB
     import Engines
+    import FlotillaSystem
     import Foundation
     import Testing
 

@@ -1,7 +1,8 @@
 #if RocksDB
     import EngineConformance
     import Engines
-    import FlotillaEngineFaults
+    import FlotillaEngineFixtures
+    import FlotillaSystem
     import Foundation
     import Testing
 

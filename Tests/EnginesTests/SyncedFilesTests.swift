@@ -1,4 +1,5 @@
 import Engines
+import FlotillaSystem
 import Foundation
 import Testing
 

@@ -2,8 +2,9 @@ import Engines
 import FlotillaBackup
 import FlotillaDataModel
 import FlotillaInspect
-import FlotillaLogArchive
+import FlotillaInspectCommands
 import FlotillaSharding
+import FlotillaTransfer
 import Foundation
 import Keyspace
 import RaftLog

@@ -1,6 +1,6 @@
 import Engines
+import FlotillaEngineFixtures
 import FlotillaInspect
-import FlotillaInspectFixtures
 import Foundation
 import RaftLog
 import Testing

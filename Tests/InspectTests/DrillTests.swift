@@ -1,4 +1,4 @@
-import FlotillaInspectFixtures
+import FlotillaEngineFixtures
 import FlotillaTestTraits
 import Testing
 

@@ -1,5 +1,5 @@
 import Engines
-import FlotillaInspectFixtures
+import FlotillaEngineFixtures
 import Foundation
 import Testing
 

@@ -2,9 +2,9 @@ import Bytes
 import EngineConformance
 import Engines
 import FlotillaDataModel
+import FlotillaEngineFixtures
 import FlotillaInspect
 import FlotillaInspectCommands
-import FlotillaInspectFixtures
 import Foundation
 import RaftLog
 import Testing

@@ -1,5 +1,5 @@
-import FlotillaLogArchive
 import FlotillaSharding
+import FlotillaTransfer
 import Testing
 
 /// Segment N is complete at time 10 × N, and was written at the controller's index N.

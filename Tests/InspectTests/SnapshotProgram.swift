@@ -1,7 +1,7 @@
 import EngineConformance
 import Engines
+import FlotillaEngineFixtures
 import FlotillaInspect
-import FlotillaInspectFixtures
 import Foundation
 import Testing
 

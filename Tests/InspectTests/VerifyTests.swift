@@ -2,8 +2,8 @@ import Bytes
 import EngineConformance
 import Engines
 import FlotillaDataModel
+import FlotillaEngineFixtures
 import FlotillaInspect
-import FlotillaInspectFixtures
 import FlotillaSharding
 import Foundation
 import Keyspace

@@ -1,4 +1,3 @@
-import FlotillaHealth
 import FlotillaPlacement
 import FlotillaSharding
 import Keyspace

@@ -1,4 +1,3 @@
-import FlotillaHealth
 import FlotillaPlacement
 import FoundationEssentials
 import Keyspace

@@ -1,4 +1,3 @@
-import FlotillaHealth
 import FlotillaPlacement
 import Keyspace
 import Testing

@@ -1,5 +1,5 @@
 import FlotillaAuth
-import FlotillaHTTPService
+import FlotillaListeners
 import FlotillaServer
 import Foundation
 import Keyspace

@@ -1,5 +1,4 @@
-import FlotillaAdmission
-import FlotillaHTTPService
+import FlotillaListeners
 import Foundation
 import Keyspace
 import Testing

@@ -1,4 +1,4 @@
-import FlotillaAdmission
+import FlotillaListeners
 import FlotillaPipeline
 import FlotillaServer
 import FoundationEssentials

@@ -1,4 +1,4 @@
-import FlotillaAdmission
+import FlotillaListeners
 import Testing
 
 @Suite struct LoopChoiceTests {

@@ -1,4 +1,4 @@
-import FlotillaAdmission
+import FlotillaListeners
 import FlotillaServer
 import Synchronization
 import Testing

@@ -1,5 +1,5 @@
 import Engines
-import FlotillaHTTPService
+import FlotillaListeners
 import FlotillaServer
 import FlotillaSharding
 import FlotillaTelemetry

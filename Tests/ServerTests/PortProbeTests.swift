@@ -1,5 +1,5 @@
 import Dispatch
-import FlotillaHTTPService
+import FlotillaListeners
 import Keyspace
 import Synchronization
 import Testing

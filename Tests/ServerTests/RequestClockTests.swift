@@ -1,5 +1,4 @@
-import FlotillaAdmission
-import FlotillaHTTPService
+import FlotillaListeners
 import NIOCore
 import NIOEmbedded
 import NIOHTTP1

@@ -1,4 +1,4 @@
-import FlotillaHTTPService
+import FlotillaListeners
 import Testing
 
 /// What a browser or a person writes into a request line.

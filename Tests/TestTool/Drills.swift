@@ -5,7 +5,8 @@
 
 import EngineConformance
 import FlotillaCommandSupport
-import FlotillaInspectFixtures
+import FlotillaEngineFixtures
+import FlotillaSystem
 import Foundation
 
 func runDrills(_ arguments: [String]) throws {

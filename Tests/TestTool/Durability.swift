@@ -6,7 +6,8 @@
 import EngineConformance
 import Engines
 import FlotillaCommandSupport
-import FlotillaEngineFaults
+import FlotillaEngineFixtures
+import FlotillaSystem
 import Foundation
 
 func runDurability(_ arguments: [String]) throws {

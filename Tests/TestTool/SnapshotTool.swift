@@ -4,8 +4,9 @@
 import ArgumentParser
 import Engines
 import FlotillaCommandSupport
+import FlotillaEngineFixtures
 import FlotillaInspectCommands
-import FlotillaInspectFixtures
+import FlotillaSystem
 import Foundation
 import Keyspace
 

@@ -1,4 +1,5 @@
 import FlotillaCommandSupport
+import FlotillaSystem
 import Foundation
 
 /// The child processes of the tests, and the long runs of `scripts/check`.

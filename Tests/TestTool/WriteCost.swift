@@ -1,6 +1,6 @@
 import Engines
-import FlotillaEngineBench
 import FlotillaSharding
+import FlotillaSystem
 import Foundation
 import Keyspace
 import RaftLog

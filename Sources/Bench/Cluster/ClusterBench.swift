@@ -1,6 +1,5 @@
 public import Client
-internal import FlotillaCommandSupport
-public import FlotillaWorkloads
+internal import FlotillaSystem
 internal import FoundationEssentials
 internal import Glibc
 internal import Histogram
@@ -46,8 +45,8 @@ public struct ClusterBench: Sendable {
         let description: String = "a key is missing; run --work load with the same --key-space first"
     }
 
-    /// A divisor of `Workload.keysPerTag` that keeps a transaction below etcd's limit of 1.5 MiB.
-    private var keysPerBatch: Int { [Workload.keysPerTag, 10].first { $0 * valueBytes <= 1 << 20 } ?? 1 }
+    /// A divisor of `OperationGenerator.keysPerTag` that keeps a transaction below etcd's limit of 1.5 MiB.
+    private var keysPerBatch: Int { [OperationGenerator.keysPerTag, 10].first { $0 * valueBytes <= 1 << 20 } ?? 1 }
 
     /// What a run measured.
     public struct Result: Sendable, Encodable {
@@ -175,7 +174,7 @@ public struct ClusterBench: Sendable {
     }
 
     func key(_ number: Int) -> [UInt8] {
-        usesDataSet ? Workload.key(number, hasTag: usesHashTags) : Array("bench:\(number)".utf8)
+        usesDataSet ? OperationGenerator.key(number, hasTag: usesHashTags) : Array("bench:\(number)".utf8)
     }
 
     private func write(_ number: Int, _ value: [UInt8]) -> BenchWrite {
@@ -222,7 +221,7 @@ public struct ClusterBench: Sendable {
     ) async -> Caller {
         var caller = Caller()
         let fixedValue: [UInt8]? = usesDataSet ? nil : [UInt8](repeating: UInt8(ascii: "v"), count: valueBytes)
-        var workload: Workload = Workload(
+        var workload: OperationGenerator = OperationGenerator(
             work, keyCount: work == .put || usesDataSet ? keySpace : Swift.min(keySpace, 20_000), skew: skew,
             scatters: usesDataSet, seed: seed &* 1_024 &+ UInt64(number))
         while let (turn, start) = schedule.next(), start < end, !Task.isCancelled {
@@ -254,7 +253,9 @@ public struct ClusterBench: Sendable {
         return caller
     }
 
-    private func perform(_ operation: Workload.Operation, on target: any BenchTarget, caller: Int, value: () -> [UInt8])
+    private func perform(
+        _ operation: OperationGenerator.Operation, on target: any BenchTarget, caller: Int, value: () -> [UInt8]
+    )
         async throws
     {
         var isFound: Bool = true

@@ -1,5 +1,4 @@
 package import Engines
-internal import FlotillaWorkloads
 
 /// What is measured.
 package enum Workload: String, CaseIterable, Codable, Sendable {

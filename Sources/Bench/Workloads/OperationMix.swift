@@ -1,4 +1,4 @@
-/// The operations that a benchmark's clients send. `Workload` defines their proportions.
+/// The operations that a benchmark's clients send. `OperationGenerator` defines their proportions.
 public enum OperationMix: String, CaseIterable, Sendable {
     case put, get
     /// Half gets, half puts.

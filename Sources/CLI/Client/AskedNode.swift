@@ -1,6 +1,7 @@
 internal import ArgumentParser
 import Client
 import FlotillaCommandSupport
+internal import FlotillaSystem
 package import FoundationEssentials
 package import Keyspace
 

@@ -2,6 +2,7 @@ import ArgumentParser
 package import Client
 import FlotillaCommandSupport
 import FlotillaOpenSSL
+internal import FlotillaSystem
 import FlotillaTLS
 import FoundationEssentials
 import Keyspace

@@ -1,6 +1,8 @@
 package import ArgumentParser
 package import Client
 package import FlotillaCommandSupport
+internal import FlotillaInspect
+internal import FlotillaSystem
 import FoundationEssentials
 
 package struct ClusterOptions: ParsableArguments {
@@ -74,14 +76,6 @@ package func report<Result>(_ body: () async throws(ClientError) -> Result) asyn
 package struct JSONObject: Encodable {
     private var members: [(String, any Encodable)] = []
 
-    struct Key: CodingKey {
-        var stringValue: String
-        var intValue: Int? { nil }
-        init(_ name: String) { stringValue = name }
-        init?(stringValue: String) { self.stringValue = stringValue }
-        init?(intValue: Int) { nil }
-    }
-
     package init() {}
 
     package mutating func set(_ name: String, _ value: any Encodable) { members.append((name, value)) }
@@ -95,8 +89,8 @@ package struct JSONObject: Encodable {
     }
 
     package func encode(to encoder: any Encoder) throws {
-        var container = encoder.container(keyedBy: Key.self)
-        for (name, value) in members { try container.encode(value, forKey: Key(name)) }
+        var container = encoder.container(keyedBy: BytesKey.self)
+        for (name, value) in members { try container.encode(value, forKey: BytesKey(name)) }
     }
 }
 

@@ -1,5 +1,5 @@
 package import ArgumentParser
-import FlotillaCommandSupport
+internal import FlotillaSystem
 import Glibc
 
 /// A password on the first line of a file or pipe.

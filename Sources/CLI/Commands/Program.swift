@@ -5,6 +5,7 @@ import FlotillaBackup
 import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaServer
+internal import FlotillaSystem
 import FlotillaTLS
 import FoundationEssentials
 import Glibc

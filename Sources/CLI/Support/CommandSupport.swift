@@ -1,8 +1,7 @@
 package import ArgumentParser
 internal import Bytes
 package import Engines
-internal import FoundationEssentials
-internal import Glibc
+internal import FlotillaSystem
 
 /// Exit codes of every command (docs/operations/monitoring.md).
 package enum Exit {
@@ -19,50 +18,6 @@ package enum OutputFormat: String, ExpressibleByArgument, CaseIterable {
     case table, json
 }
 
-/// JSON as the commands print it: an object over several lines, or on one.
-package func jsonText(_ value: some Encodable, isPretty: Bool = true) throws -> String {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    if isPretty { encoder.outputFormatting.insert(.prettyPrinted) }
-    return String(decoding: try encoder.encode(value), as: UTF8.self) + "\n"
-}
-
-package func writeJSON(_ value: some Encodable, isPretty: Bool = true) throws {
-    try StandardOutput.write(try jsonText(value, isPretty: isPretty))
-}
-
-/// Says in JSON that something has been carried out.
-package func confirmJSON(_ value: some Encodable) throws {
-    try StandardOutput.confirm(String(try jsonText(value).dropLast()))
-}
-
-/// A number with so many digits after the point, as C prints it.
-package func decimal(_ value: Double, _ places: Int) -> String {
-    withVaList([Int32(clamping: places), value]) { arguments in
-        // The largest number has 309 digits.
-        withUnsafeTemporaryAllocation(of: CChar.self, capacity: 400) { buffer in
-            let count = vsnprintf(buffer.baseAddress, buffer.count, "%.*f", arguments)
-            return String(decoding: UnsafeRawBufferPointer(buffer).prefix(max(0, Int(count))), as: UTF8.self)
-        }
-    }
-}
-
-/// A number with as many digits as it needs.
-package func plain(_ value: Double) -> String {
-    let text = "\(value)"
-    return text.hasSuffix(".0") ? String(text.dropLast(2)) : text
-}
-
-/// Numbers with a unit that people read.
-package func humanBytes(_ bytes: UInt64) -> String {
-    var value = Double(bytes)
-    for unit in ["B", "KiB", "MiB", "GiB"] {
-        if value < 1024 { return unit == "B" ? "\(bytes) B" : "\(decimal(value, 1)) \(unit)" }
-        value /= 1024
-    }
-    return "\(decimal(value, 1)) TiB"
-}
-
 /// A list divided by commas, without blanks.
 package func commaList(_ text: some StringProtocol) -> [String] {
     text.split(separator: ",").map { $0.withoutBlanks }.filter { !$0.isEmpty }
@@ -75,14 +30,6 @@ extension EngineError {
         case .locked, .busy: Exit.unavailable
         default: Exit.failed
         }
-    }
-
-    /// One line that names the thing and the remedy, from a command that works on stopped nodes.
-    package var sentence: String {
-        guard case .locked(let path, _) = self else { return description }
-        guard let identity = try? NodeDirectory.identity(at: path) else { return description }
-        return "\(self), or save a snapshot while it runs (flotilla snapshot save --endpoints HOST:PORT --group "
-            + "\(identity.groupId) --out SNAPSHOT)"
     }
 }
 

@@ -1,4 +1,5 @@
 package import Engines
+internal import FlotillaSystem
 internal import Glibc
 internal import Synchronization
 

@@ -1,4 +1,4 @@
-internal import FlotillaHealth
+internal import FlotillaPlacement
 internal import Keyspace
 
 extension ClusterModel {

@@ -1,5 +1,5 @@
 internal import Bytes
-internal import FlotillaHealth
+internal import FlotillaPlacement
 internal import FlotillaTelemetry
 internal import Keyspace
 

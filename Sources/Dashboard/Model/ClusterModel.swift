@@ -1,5 +1,5 @@
 internal import Bytes
-package import FlotillaHealth
+package import FlotillaPlacement
 internal import FlotillaSharding
 public import Keyspace
 

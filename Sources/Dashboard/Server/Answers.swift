@@ -1,7 +1,6 @@
 internal import Client
 internal import FlotillaAuth
-internal import FlotillaDashboardModel
-internal import FlotillaHTTPService
+internal import FlotillaListeners
 internal import FoundationEssentials
 internal import Keyspace
 

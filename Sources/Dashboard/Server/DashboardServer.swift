@@ -1,7 +1,5 @@
-internal import FlotillaAdmission
 internal import FlotillaAuth
-internal import FlotillaDashboardModel
-internal import FlotillaHTTPService
+internal import FlotillaListeners
 public import Keyspace
 public import Logging
 internal import Synchronization

@@ -1,6 +1,5 @@
-internal import FlotillaDashboardModel
-package import FlotillaHTTPService
-package import FlotillaHealth
+package import FlotillaListeners
+package import FlotillaPlacement
 internal import FlotillaTLS
 internal import FoundationEssentials
 package import Logging

@@ -1,5 +1,4 @@
-internal import FlotillaDashboardModel
-internal import FlotillaHTTPService
+internal import FlotillaListeners
 internal import FoundationEssentials
 
 extension HTTPQuestion {

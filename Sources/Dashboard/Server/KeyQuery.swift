@@ -1,6 +1,5 @@
-internal import FlotillaDashboardModel
 internal import FlotillaDataModel
-package import FlotillaHTTPService
+package import FlotillaListeners
 
 /// The parameters of `GET /api/keys/scan`, and the range of keys that one request examines.
 package struct KeyQuery: Sendable {

@@ -1,8 +1,7 @@
 internal import Client
-internal import FlotillaDashboardModel
-internal import FlotillaDataClient
 internal import FlotillaDataModel
-internal import FlotillaHTTPService
+internal import FlotillaListeners
+internal import FlotillaOperations
 internal import Keyspace
 
 /// Reads keys for people, as a client of the cluster.

@@ -1,6 +1,5 @@
 internal import Bytes
-internal import FlotillaDashboardModel
-internal import FlotillaHTTPService
+internal import FlotillaListeners
 
 /// Logout for HTTP Basic authentication.
 ///

@@ -1,5 +1,4 @@
 internal import Client
-internal import FlotillaDashboardModel
 internal import FlotillaPlacement
 internal import FoundationEssentials
 internal import Keyspace

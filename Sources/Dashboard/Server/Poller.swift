@@ -1,6 +1,5 @@
 internal import FlotillaAuth
-internal import FlotillaDashboardModel
-internal import FlotillaHealth
+internal import FlotillaPlacement
 internal import Keyspace
 internal import Logging
 internal import Synchronization

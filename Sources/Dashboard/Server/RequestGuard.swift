@@ -1,4 +1,4 @@
-package import FlotillaHTTPService
+package import FlotillaListeners
 internal import Keyspace
 
 /// Who may ask. Pages of other sites can have a browser ask here too, with the rights of whoever sits before it. Pure.

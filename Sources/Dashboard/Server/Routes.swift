@@ -2,8 +2,7 @@ internal import Bytes
 internal import Client
 internal import FlotillaAuth
 internal import FlotillaCDashboardPages
-internal import FlotillaDashboardModel
-internal import FlotillaHTTPService
+internal import FlotillaListeners
 internal import FlotillaSharding
 internal import FoundationEssentials
 internal import Keyspace

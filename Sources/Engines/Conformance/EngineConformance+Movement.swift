@@ -1,4 +1,5 @@
 internal import Engines
+internal import FlotillaSystem
 internal import Foundation
 
 extension EngineConformance {

@@ -1,5 +1,6 @@
 #if LMDB
     internal import FlotillaCLMDB
+    internal import FlotillaSystem
     internal import Glibc
     internal import Synchronization
 

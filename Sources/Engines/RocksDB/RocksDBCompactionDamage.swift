@@ -1,5 +1,5 @@
 #if RocksDB
-    internal import FlotillaCMemtable
+    internal import FlotillaCRocksDBExtensions
 
     /// Acts on the corruption that RocksDB's compactions have found.
     struct RocksDBCompactionDamage {

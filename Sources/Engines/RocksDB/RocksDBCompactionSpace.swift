@@ -1,5 +1,6 @@
 #if RocksDB
-    internal import FlotillaCMemtable
+    internal import FlotillaCRocksDBExtensions
+    internal import FlotillaSystem
     internal import Synchronization
 
     /// Refuses compactions that could fill the disk. A compaction frees its input only after it has written all its output.

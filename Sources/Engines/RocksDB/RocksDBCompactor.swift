@@ -1,6 +1,7 @@
 #if RocksDB
-    internal import FlotillaCMemtable
     internal import FlotillaCRocksDB
+    internal import FlotillaCRocksDBExtensions
+    internal import FlotillaSystem
     internal import Synchronization
 
     /// Compacts deleted rows. RocksDB's own compactions follow the bytes written, and tombstones add almost none.

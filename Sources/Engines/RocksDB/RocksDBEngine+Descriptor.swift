@@ -1,5 +1,5 @@
 #if RocksDB
-    internal import FlotillaCMemtable
+    internal import FlotillaCRocksDBExtensions
 
     extension RocksDBEngine {
         static var descriptor: EngineDescriptor {

@@ -1,6 +1,7 @@
 #if RocksDB
-    internal import FlotillaCMemtable
     internal import FlotillaCRocksDB
+    internal import FlotillaCRocksDBExtensions
+    internal import FlotillaSystem
     internal import Glibc
     package import Synchronization
 

@@ -1,6 +1,6 @@
 #if RocksDB
-    internal import FlotillaCMemtable
     internal import FlotillaCRocksDB
+    internal import FlotillaCRocksDBExtensions
     internal import Synchronization
 
     /// Calls a RocksDB function with its error slot and turns what it left there into an `EngineError`.

@@ -1,5 +1,6 @@
 #if RocksDB
     internal import FlotillaCRocksDB
+    internal import FlotillaSystem
     internal import Synchronization
 
     /// Passes the iterators of a closed snapshot to a later one, which uses those whose family has not changed.

@@ -1,5 +1,5 @@
 #if RocksDB
-    internal import FlotillaCMemtable
+    internal import FlotillaCRocksDBExtensions
 
     /// Lists and compacts the table files of one family.
     struct RocksDBLevels {

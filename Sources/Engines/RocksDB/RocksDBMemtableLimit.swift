@@ -1,6 +1,6 @@
 #if RocksDB
-    internal import FlotillaCMemtable
     internal import FlotillaCRocksDB
+    internal import FlotillaCRocksDBExtensions
     internal import Glibc
 
     /// Keeps the memtables of all families within their budget.

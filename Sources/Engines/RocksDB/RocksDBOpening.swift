@@ -1,7 +1,8 @@
 #if RocksDB
     internal import Bytes
-    internal import FlotillaCMemtable
     internal import FlotillaCRocksDB
+    internal import FlotillaCRocksDBExtensions
+    internal import FlotillaSystem
     internal import Glibc
 
     /// How a directory is opened, and when a log that ends in damage is forgiven.

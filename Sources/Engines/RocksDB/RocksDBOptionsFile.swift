@@ -1,4 +1,5 @@
 #if RocksDB
+    internal import FlotillaSystem
     internal import Glibc
 
     /// A short `OPTIONS` file for RocksDB's own tools. Flotilla never reads it, so it is not synced and errors are ignored.

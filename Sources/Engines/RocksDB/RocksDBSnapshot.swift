@@ -1,6 +1,6 @@
 #if RocksDB
-    internal import FlotillaCMemtable
     internal import FlotillaCRocksDB
+    internal import FlotillaCRocksDBExtensions
     internal import Synchronization
 
     final class RocksSnapshot: ReadSnapshot, DamageTrackingView, @unchecked Sendable {

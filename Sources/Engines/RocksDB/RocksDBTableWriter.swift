@@ -1,6 +1,6 @@
 #if RocksDB
-    internal import FlotillaCMemtable
     internal import FlotillaCRocksDB
+    internal import FlotillaCRocksDBExtensions
 
     /// Encodes sorted rows as tables, and passes their bytes to a closure. RocksDB itself would sync every table and
     /// evict it from the page cache, although a table in transit is read again at once.

@@ -1,4 +1,6 @@
 #if RocksDB
+    internal import FlotillaSystem
+
     /// A summary of one WAL file, for the checks that RocksDB omits. Parsing stops at the first damaged record.
     ///
     /// `RocksLog` describes the record format, and RocksDB's `write_batch.cc` the batch format.

@@ -1,5 +1,6 @@
 #if SQLite
     internal import FlotillaCSQLite
+    internal import FlotillaSystem
     internal import Glibc
 
     /// Moves pages from the log into the file beside the commits, on a thread and a connection of its own.
@@ -61,7 +62,7 @@
             _ = try connection.integer("SELECT count(*) FROM sqlite_schema WHERE rowid = 1")
             // `restart` decides how long to wait for readers.
             sqlite3_busy_timeout(connection.raw, 0)
-            thread = try HostThread(name: "checkpointer") { [self] in run() }
+            do { thread = try HostThread(name: "checkpointer") { [self] in run() } } catch { throw EngineError(error) }
         }
 
         deinit {

@@ -1,5 +1,6 @@
 #if SQLite
     internal import FlotillaCSQLite
+    internal import FlotillaSystem
     internal import Glibc
     internal import Synchronization
 

@@ -1,4 +1,5 @@
 internal import Engines
+internal import FlotillaSystem
 internal import Glibc
 
 /// Opens a backup to the group of its directory, so that hosts with different users can share a target.

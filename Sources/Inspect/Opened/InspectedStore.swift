@@ -1,4 +1,5 @@
 public import Engines
+internal import FlotillaSystem
 internal import FoundationEssentials
 internal import Glibc
 internal import Keyspace

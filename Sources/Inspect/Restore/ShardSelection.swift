@@ -1,7 +1,7 @@
 package import Keyspace
 
 /// The shards of an archive that a restore loads into a running cluster.
-package enum ShardSelection: Sendable, Equatable {
+package enum ShardSelection: Codable, Sendable, Equatable {
     case all
     /// The shards that these groups own in the archive.
     case groups(Set<GroupID>)

@@ -1,5 +1,6 @@
 internal import Engines
 internal import FlotillaSharding
+internal import FlotillaSystem
 internal import Glibc
 internal import RaftLog
 

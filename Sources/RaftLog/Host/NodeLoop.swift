@@ -1,4 +1,5 @@
 public import Engines
+internal import FlotillaSystem
 public import RaftLog
 internal import Synchronization
 
@@ -86,8 +87,10 @@ public final class NodeLoop: Sendable {
     }
 
     private func start(_ name: String, _ body: @escaping @Sendable () -> Void) throws(EngineError) {
-        let thread = try HostThread(name: name, body)
-        threads.withLock { $0.append(thread) }
+        do {
+            let thread = try HostThread(name: name, body)
+            threads.withLock { $0.append(thread) }
+        } catch { throw EngineError(error) }
     }
 
     /// Those that run here, in the order in which they were started.

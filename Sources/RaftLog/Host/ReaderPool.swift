@@ -1,4 +1,5 @@
 internal import Engines
+internal import FlotillaSystem
 internal import Glibc
 
 /// Runs the client reads that miss the row cache.

@@ -1,5 +1,5 @@
 internal import FlotillaAuth
-internal import FlotillaHTTPService
+internal import FlotillaListeners
 internal import Keyspace
 
 extension AccessControl {

@@ -1,5 +1,4 @@
-internal import FlotillaAdmission
-package import FlotillaHTTPService
+package import FlotillaListeners
 internal import FlotillaPipeline
 internal import FlotillaTLS
 internal import FlotillaTelemetry

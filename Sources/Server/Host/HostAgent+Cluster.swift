@@ -2,6 +2,7 @@ internal import Client
 internal import Engines
 internal import FlotillaPlacement
 internal import FlotillaServer
+internal import FlotillaSystem
 internal import FlotillaTransfer
 internal import FoundationEssentials
 internal import Keyspace

@@ -2,6 +2,7 @@ internal import Engines
 internal import FlotillaPlacement
 internal import FlotillaServer
 internal import FlotillaSharding
+internal import FlotillaSystem
 internal import FoundationEssentials
 internal import Glibc
 internal import Keyspace

@@ -1,7 +1,7 @@
 internal import Engines
-internal import FlotillaCommandSupport
 internal import FlotillaPlacement
 internal import FlotillaServer
+internal import FlotillaSystem
 internal import Glibc
 internal import Keyspace
 internal import Logging

@@ -1,4 +1,4 @@
-internal import FlotillaCommandSupport
+internal import FlotillaSystem
 internal import Glibc
 
 /// A child process that logs to the host's standard error, and stops when its standard input closes.

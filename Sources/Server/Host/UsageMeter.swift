@@ -1,7 +1,7 @@
 internal import Engines
-internal import FlotillaCommandSupport
 internal import FlotillaPlacement
 internal import FlotillaServer
+internal import FlotillaSystem
 internal import Glibc
 
 /// Measures the disk, CPU time and memory of a host and its replicas.

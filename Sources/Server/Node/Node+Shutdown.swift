@@ -1,4 +1,4 @@
-internal import FlotillaHTTPService
+internal import FlotillaListeners
 internal import FlotillaPipeline
 internal import FlotillaTransfer
 internal import Logging

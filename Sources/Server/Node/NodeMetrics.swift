@@ -1,6 +1,7 @@
 internal import Engines
 internal import FlotillaDataModel
 internal import FlotillaSharding
+internal import FlotillaSystem
 internal import FlotillaTelemetry
 internal import FlotillaTransfer
 package import Keyspace

@@ -1,5 +1,5 @@
 package import Engines
-internal import FlotillaAdmission
+internal import FlotillaListeners
 internal import FoundationEssentials
 
 extension ServeOptions {

@@ -1,6 +1,6 @@
 internal import Bytes
 package import Engines
-internal import FlotillaHTTPService
+internal import FlotillaListeners
 internal import FlotillaSharding
 internal import Glibc
 internal import Keyspace

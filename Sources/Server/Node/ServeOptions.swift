@@ -1,6 +1,5 @@
 public import Engines
-internal import FlotillaAdmission
-internal import FlotillaHTTPService
+internal import FlotillaListeners
 internal import FlotillaSharding
 package import FlotillaTLS
 public import Keyspace

@@ -2,6 +2,7 @@ internal import Dispatch
 internal import Engines
 internal import FlotillaRESP
 internal import FlotillaScripting
+internal import FlotillaSystem
 internal import Synchronization
 
 /// The thread that owns the Lua interpreter. It starts on demand and ends when it is idle.

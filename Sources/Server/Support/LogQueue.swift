@@ -1,4 +1,5 @@
 internal import Engines
+internal import FlotillaSystem
 internal import Glibc
 internal import Synchronization
 

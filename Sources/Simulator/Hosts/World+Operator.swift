@@ -1,4 +1,3 @@
-internal import FlotillaHealth
 internal import FlotillaPlacement
 internal import Keyspace
 internal import RaftLog

@@ -1,6 +1,5 @@
 internal import Engines
 internal import FlotillaDataModel
-internal import FlotillaLogArchive
 internal import FlotillaPlacement
 internal import FlotillaSharding
 internal import FlotillaTransfer

@@ -1,5 +1,5 @@
-internal import FlotillaCommandSupport
 internal import FlotillaSimulator
+internal import FlotillaSystem
 internal import Foundation
 
 /// Runs seeds in jobs, tells what was found in the order of the seeds, and makes it small.

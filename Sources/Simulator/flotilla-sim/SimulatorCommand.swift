@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import Engines
 internal import FlotillaCommandSupport
 internal import FlotillaSimulator
+internal import FlotillaSystem
 internal import Foundation
 
 struct SimulatorCommand: ParsableCommand {

@@ -1,5 +1,5 @@
-internal import FlotillaCommandSupport
 internal import FlotillaSimulator
+internal import FlotillaSystem
 internal import Foundation
 
 /// One job: a child process that runs seed after seed, as it is told.

@@ -1,6 +1,6 @@
 internal import ArgumentParser
 internal import FlotillaCProcess
-internal import FlotillaCommandSupport
+internal import FlotillaSystem
 internal import Foundation
 
 processBegins()

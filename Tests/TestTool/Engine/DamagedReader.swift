@@ -1,6 +1,6 @@
 import EngineConformance
 import Engines
-import FlotillaEngineFaults
+import FlotillaEngineFixtures
 import Foundation
 
 /// Opens what may be damaged, reads all of it, writes, and reads again, within limits on memory and processor time.

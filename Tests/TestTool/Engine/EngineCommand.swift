@@ -13,7 +13,7 @@
 
 import EngineConformance
 import Engines
-import FlotillaEngineFaults
+import FlotillaEngineFixtures
 import Foundation
 
 func runEngineCommand(_ arguments: [String]) throws {

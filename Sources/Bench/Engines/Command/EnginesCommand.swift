@@ -3,6 +3,7 @@ internal import Bytes
 internal import Engines
 internal import FlotillaCommandSupport
 internal import FlotillaInspect
+internal import FlotillaSystem
 internal import FoundationEssentials
 internal import Glibc
 

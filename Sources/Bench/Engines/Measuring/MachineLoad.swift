@@ -1,4 +1,4 @@
-internal import FlotillaCommandSupport
+internal import FlotillaSystem
 internal import Glibc
 
 /// The CPU time of the cores that this process may use, and the benchmark's part of it, in clock ticks.

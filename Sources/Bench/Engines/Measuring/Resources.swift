@@ -1,5 +1,5 @@
 internal import Engines
-internal import FlotillaCommandSupport
+internal import FlotillaSystem
 internal import FoundationEssentials
 internal import Glibc
 
@@ -51,16 +51,6 @@ package func procNumber(in text: String, _ label: String) -> UInt64? {
         return line.dropFirst(label.count).split(whereSeparator: \.isWhitespace).first.flatMap { UInt64($0) }
     }
     return nil
-}
-
-/// The counter that scripts/benchmarks/allocation-counter.c is, if it is loaded in front of malloc.
-package enum AllocationCounter {
-    private typealias Function = @convention(c) () -> UInt64
-    private static let function: Function? = dlsym(nil, "flotilla_allocation_count").map {
-        unsafeBitCast($0, to: Function.self)
-    }
-
-    package static var count: UInt64? { function?() }
 }
 
 func makeDirectory(_ path: String) throws {

@@ -1,4 +1,5 @@
 internal import FlotillaCommandSupport
+internal import FlotillaSystem
 internal import Glibc
 
 /// Horizontal bars with their numbers, as SVG.

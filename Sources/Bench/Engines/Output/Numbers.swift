@@ -1,4 +1,4 @@
-internal import FlotillaCommandSupport
+internal import FlotillaSystem
 
 /// Numbers as people read them.
 package enum Numbers {

@@ -1,4 +1,4 @@
-internal import FlotillaCommandSupport
+internal import FlotillaSystem
 
 /// Shows progress on standard error: one updated line on a terminal, or else a line per step and every 10 s.
 package final class ProgressLine {

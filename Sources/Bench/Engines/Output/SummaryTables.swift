@@ -1,4 +1,4 @@
-internal import FlotillaCommandSupport
+internal import FlotillaSystem
 
 /// The cells of a table that both the terminal and the HTML report show.
 typealias TableCells = (header: [String], rows: [[String]])

@@ -1,4 +1,5 @@
 internal import FlotillaCommandSupport
+internal import FlotillaSystem
 
 /// Throughput over time, with the rounds placed end to end.
 package enum TimelinePlot {

@@ -1,4 +1,5 @@
 internal import FlotillaCommandSupport
+internal import FlotillaSystem
 
 /// One run from start to report: copies the source, checks the disk and the baseline, and then measures.
 struct BenchRun {

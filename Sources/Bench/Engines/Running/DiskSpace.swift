@@ -1,5 +1,6 @@
 internal import Engines
 internal import FlotillaCommandSupport
+internal import FlotillaSystem
 
 /// Estimates the disk space of a run, so that it can be refused before it loads anything.
 enum DiskSpace {

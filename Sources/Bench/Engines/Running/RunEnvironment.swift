@@ -1,6 +1,6 @@
 internal import Bytes
 internal import Engines
-internal import FlotillaCommandSupport
+internal import FlotillaSystem
 internal import FoundationEssentials
 internal import Glibc
 

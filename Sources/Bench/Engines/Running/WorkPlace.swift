@@ -1,5 +1,5 @@
 internal import Engines
-internal import FlotillaCommandSupport
+internal import FlotillaSystem
 internal import FoundationEssentials
 internal import Glibc
 internal import Synchronization

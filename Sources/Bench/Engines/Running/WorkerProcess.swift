@@ -1,5 +1,5 @@
 internal import Dispatch
-internal import FlotillaCommandSupport
+internal import FlotillaSystem
 internal import FoundationEssentials
 internal import Glibc
 

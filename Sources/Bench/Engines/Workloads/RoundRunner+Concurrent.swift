@@ -1,5 +1,5 @@
 internal import Engines
-internal import FlotillaWorkloads
+internal import FlotillaSystem
 internal import Synchronization
 
 extension RoundRunner {
@@ -83,7 +83,7 @@ private final class Clients: Sendable {
     /// Counts every operation as one key, scans included, as YCSB does.
     func run(_ client: Int, seconds: Double) throws -> RoundResult {
         let seed = seed &+ UInt64(client)
-        var operations = FlotillaWorkloads.Workload(mix, keyCount: data.keys, skew: skew, scatters: true, seed: seed)
+        var operations = OperationGenerator(mix, keyCount: data.keys, skew: skew, scatters: true, seed: seed)
         var operation = operations.next()
         var random = Randomness(seed)
         var batch = PutBatch(count: 1, family: BenchFamily.data, data)

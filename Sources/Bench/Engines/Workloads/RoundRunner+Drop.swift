@@ -1,5 +1,6 @@
 internal import Dispatch
 internal import Engines
+internal import FlotillaSystem
 internal import Glibc
 internal import Synchronization
 

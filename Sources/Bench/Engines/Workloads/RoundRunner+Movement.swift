@@ -1,4 +1,5 @@
 internal import Engines
+internal import FlotillaSystem
 
 extension RoundRunner {
     /// Export, ingest or both; a call is a whole family.

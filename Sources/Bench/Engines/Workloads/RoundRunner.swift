@@ -1,5 +1,4 @@
 internal import Engines
-internal import FlotillaWorkloads
 
 /// Runs rounds on one subject, in a process that has no other: so memory, CPU time and written bytes are its own.
 package final class RoundRunner {

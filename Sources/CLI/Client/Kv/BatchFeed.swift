@@ -1,5 +1,6 @@
 import Dispatch
 import FlotillaCommandSupport
+internal import FlotillaSystem
 internal import Keyspace
 import Synchronization
 

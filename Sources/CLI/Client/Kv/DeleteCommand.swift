@@ -1,9 +1,10 @@
 import ArgumentParser
 import Client
 import FlotillaCommandSupport
-internal import FlotillaDataClient
 internal import FlotillaDataModel
 import FlotillaInspectCommands
+internal import FlotillaOperations
+internal import FlotillaSystem
 internal import Glibc
 internal import Keyspace
 

@@ -1,9 +1,11 @@
 import ArgumentParser
 import Client
 import FlotillaCommandSupport
-internal import FlotillaDataClient
 internal import FlotillaDataModel
+internal import FlotillaInspect
 import FlotillaInspectCommands
+internal import FlotillaOperations
+internal import FlotillaSystem
 internal import Keyspace
 
 struct ExportCommand: AsyncParsableCommand, RedisKeyCommand {

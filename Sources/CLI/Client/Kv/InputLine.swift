@@ -1,5 +1,6 @@
 internal import FlotillaCommandSupport
 internal import FlotillaDataModel
+internal import FlotillaSystem
 
 /// The line grammar of `kv batch` and `kv txn`: an operation name in any case, then its arguments.
 ///

@@ -4,6 +4,7 @@ import Engines
 import FlotillaCommandSupport
 internal import FlotillaDataModel
 import FlotillaInspectCommands
+internal import FlotillaSystem
 internal import Keyspace
 
 extension KvVerb {

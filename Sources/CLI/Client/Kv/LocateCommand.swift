@@ -3,6 +3,7 @@ internal import Client
 internal import FlotillaCommandSupport
 internal import FlotillaDataModel
 internal import FlotillaInspectCommands
+internal import FlotillaSystem
 internal import Keyspace
 
 struct LocateCommand: AsyncParsableCommand, RedisKeyCommand {

@@ -1,9 +1,9 @@
 internal import Client
-internal import FlotillaCommandSupport
 internal import FlotillaDataModel
 internal import FlotillaHost
 package import FlotillaInspectCommands
 internal import FlotillaPlacement
+internal import FlotillaSystem
 internal import FlotillaTLS
 
 /// An online command with `--redis-db`.

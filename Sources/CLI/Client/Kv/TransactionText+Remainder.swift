@@ -1,5 +1,5 @@
 import Client
-import FlotillaCommandSupport
+internal import FlotillaSystem
 internal import Keyspace
 
 extension TransactionText {

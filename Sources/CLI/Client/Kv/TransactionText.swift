@@ -1,5 +1,6 @@
 internal import FlotillaCommandSupport
 package import FlotillaDataModel
+internal import FlotillaSystem
 package import Keyspace
 
 /// What standard input of `kv txn` asks for: conditions and steps, one a line.

@@ -3,6 +3,7 @@ import Client
 import FlotillaCommandSupport
 internal import FlotillaDataModel
 import FlotillaInspectCommands
+internal import FlotillaSystem
 import Glibc
 internal import Keyspace
 import Synchronization

@@ -2,7 +2,8 @@ import ArgumentParser
 import Client
 import FlotillaAuth
 import FlotillaClientCommands
-import FlotillaCommandSupport
+internal import FlotillaCommandSupport
+internal import FlotillaSystem
 
 struct AuthCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(

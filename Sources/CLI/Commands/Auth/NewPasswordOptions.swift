@@ -1,6 +1,7 @@
 import ArgumentParser
 import FlotillaClientCommands
 import FlotillaCommandSupport
+internal import FlotillaSystem
 import Glibc
 
 /// The source of a new password. It is never an argument, which `ps` would show.

@@ -5,6 +5,7 @@ import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaDataModel
 import FlotillaInspectCommands
+internal import FlotillaSystem
 
 struct RoleCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(

@@ -2,6 +2,7 @@ import ArgumentParser
 import Client
 import FlotillaClientCommands
 import FlotillaCommandSupport
+internal import FlotillaSystem
 
 struct UserCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(

@@ -5,6 +5,7 @@ import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaHost
 import FlotillaPlacement
+internal import FlotillaSystem
 import FlotillaTransfer
 import FoundationEssentials
 import Keyspace

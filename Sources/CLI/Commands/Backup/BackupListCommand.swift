@@ -1,9 +1,10 @@
 import ArgumentParser
 import FlotillaBackup
 import FlotillaClientCommands
-import FlotillaCommandSupport
+internal import FlotillaCommandSupport
 import FlotillaPlacement
 import FlotillaSharding
+internal import FlotillaSystem
 internal import Keyspace
 
 /// One backup in the output of `backup list` and `backup now`.

@@ -7,9 +7,10 @@ import FlotillaDataModel
 import FlotillaHost
 import FlotillaInspect
 import FlotillaInspectCommands
-import FlotillaLogArchive
+internal import FlotillaOperations
 import FlotillaPlacement
-import FlotillaRestoreCommands
+internal import FlotillaSystem
+import FlotillaTransfer
 import FoundationEssentials
 internal import Keyspace
 
@@ -49,6 +50,7 @@ struct BackupRestoreCommand: AsyncParsableCommand, RedisKeyCommand {
     @OptionGroup var time: RestorePointOption
     @OptionGroup var redis: RedisDatabaseOption
     @Option(help: "Restore only keys with this prefix (\\xNN escapes a byte).") var onlyPrefix: String?
+    @OptionGroup var shards: ShardSelectionOptions
     @Option(help: "Prefix to add to every key. A Redis key stays in its database.") var prefix: String?
     @Option(help: "How to treat existing keys: keep or overwrite.") var existing: ExistingKeys = .keep
     @Flag(help: "Print what would be restored, and write nothing.") var dryRun: Bool = false
@@ -148,7 +150,9 @@ struct BackupRestoreCommand: AsyncParsableCommand, RedisKeyCommand {
         }
         defer { signals.end() }
         do {
-            let action: BackupTask.Action = time.at.map { .restoreAt($0, selection) } ?? .restore(selection)
+            let action: BackupTask.Action =
+                time.at == nil && shards.selection == .all
+                ? .restore(selection) : .restorePart(selection, time.at, shards.selection)
             let json = try await finder.run(action, on: host, at: found.backup.location).restored ?? ""
             return try JSONDecoder().decode(Outcome.self, from: Data(json.utf8))
         } catch let error as ClientError where error.code == .unavailable && !dryRun {
@@ -177,11 +181,11 @@ struct BackupRestoreCommand: AsyncParsableCommand, RedisKeyCommand {
             archive: archive.path, prefix: selection.prefix, onlyPrefix: selection.onlyPrefix, rate: rate,
             progressPath: nil)
         (request.existing, request.keepsDatabases, request.isDryRun) = (existing, true, dryRun)
-        request.requiresMatch = false
+        (request.selection, request.requiresMatch) = (shards.selection, false)
         let destination = LiveCluster(endpoints: cluster.addresses, security: cluster.security)
         do { return .restored(try await IntoRun(request: request, destination: destination).run()) } catch {
-            if error.isFileError { return .unreadable(cause: archive.describe(error.sentence)) }
-            guard error.exitCode != Exit.failed.rawValue else { throw BackupError(archive.describe(error.sentence)) }
+            if case .file = error.cause { return .unreadable(cause: archive.describe(error.sentence)) }
+            guard error.cause != .failed else { throw BackupError(archive.describe(error.sentence)) }
             note("flotilla: \(archive.describe(error.sentence))")
             throw ExitCode(error.exitCode)
         }
@@ -193,12 +197,16 @@ struct BackupRestoreCommand: AsyncParsableCommand, RedisKeyCommand {
             location: location, dryRun: dryRun, keys: summary.keys,
             restored: summary.keys - summary.kept - summary.expired, kept: overwrites ? 0 : summary.kept,
             expired: summary.expired, overwritten: overwrites ? summary.kept : nil)
-        if summary.keys == 0 { note("the backup has no keys; `flotilla backup list` shows earlier backups") }
+        if summary.keys == 0 {
+            note(
+                "the backup has no keys\(shards.selection == .all ? "" : " in these shards"); `flotilla backup list` shows earlier backups"
+            )
+        }
         if cluster.format == .json { return try confirmJSON(output) }
         var text = "\(dryRun ? "would restore" : "restored") \(output.restored) of \(counted(output.keys, "key"))"
         if let count = output.overwritten { text += ", and overwrite \(count)" }
-        if output.kept > 0 { text += "; \(output.kept) exist and keep their values (see --existing)" }
-        if output.expired > 0 { text += "; \(output.expired) have expired" }
+        if output.kept > 0 { text += "; kept \(counted(output.kept, "existing key")) (see --existing)" }
+        if output.expired > 0 { text += "; skipped \(counted(output.expired, "expired key"))" }
         try StandardOutput.confirm(text)
     }
 }

@@ -4,8 +4,10 @@ import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaHost
 import FlotillaInspectCommands
+internal import FlotillaOperations
 import FlotillaPlacement
 import FlotillaServer
+internal import FlotillaSystem
 
 struct BackupVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -80,18 +82,21 @@ struct BackupVerb: AsyncParsableCommand {
         }
 
         func run() async throws {
+            let madeBy = "flotilla \(ServerVersion.current)"
             if from.isEmpty {
                 let addresses = try clusterEndpoints(endpoints)
-                let backup = LiveBackup(
-                    controllers: addresses, security: live.credentials.security(through: addresses), out: out,
-                    since: since,
-                    rate: try live.transferRate,
-                    moveWait: .seconds(min(Double(moveTimeout), ArgumentLimits.waitSecondsMax)), asJSON: format == .json
+                var backup = LiveBackup(
+                    controllers: addresses, security: live.credentials.security(through: addresses),
+                    rate: try live.transferRate)
+                (backup.since, backup.moveWait) = (
+                    since, .seconds(min(Double(moveTimeout), ArgumentLimits.waitSecondsMax))
                 )
-                return try await interruptible { try await backup.run() }
+                if let time = TimerOverride.backupHold.milliseconds { backup.holdTime = .milliseconds(time) }
+                return try await runLiveSave(as: format) { [backup, out] in
+                    try await backup.write(to: out, madeBy: madeBy)
+                }
             }
-            try SaveStopped.backUp(
-                from: from, out: out, asJSON: format == .json, madeBy: "flotilla \(ServerVersion.current)")
+            try SaveStopped.backUp(from: from, out: out, asJSON: format == .json, madeBy: madeBy)
         }
     }
 }

@@ -1,7 +1,7 @@
 import FlotillaClientCommands
-import FlotillaCommandSupport
 import FlotillaHost
 import FlotillaPlacement
+internal import FlotillaSystem
 
 struct ScheduleOutput: Encodable {
     struct Entry: Encodable {

@@ -4,7 +4,9 @@ import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaInspect
 import FlotillaInspectCommands
+internal import FlotillaOperations
 import FlotillaServer
+internal import FlotillaSystem
 import Keyspace
 
 struct SnapshotVerb: AsyncParsableCommand {
@@ -48,18 +50,18 @@ struct SnapshotVerb: AsyncParsableCommand {
         }
 
         func run() async throws {
+            let madeBy = "flotilla \(ServerVersion.current)"
             guard let from else {
                 // The node may be a host, and the default endpoints may be those of another cluster.
                 let addresses = try clusterEndpoints(endpoints ?? environmentValue("FLOTILLA_ENDPOINTS") ?? node)
                 let source: LiveSave.Source = node.map { .node($0) } ?? .cluster(addresses)
                 let save = LiveSave(
-                    security: live.credentials.security(through: addresses), out: out, gid: group,
-                    rate: try live.transferRate,
-                    asJSON: format == .json)
-                return try await interruptible { try await save.run(from: source) }
+                    security: live.credentials.security(through: addresses), gid: group, rate: try live.transferRate)
+                return try await runLiveSave(as: format) { [out] in
+                    try await save.write(from: source, to: out, madeBy: madeBy)
+                }
             }
-            try SaveStopped.run(
-                from: from, out: out, gid: group, asJSON: format == .json, madeBy: "flotilla \(ServerVersion.current)")
+            try SaveStopped.run(from: from, out: out, gid: group, asJSON: format == .json, madeBy: madeBy)
         }
     }
 

@@ -3,8 +3,7 @@ import Client
 import FlotillaBench
 import FlotillaClientCommands
 import FlotillaCommandSupport
-import FlotillaEngineBench
-import FlotillaWorkloads
+internal import FlotillaSystem
 internal import Keyspace
 
 struct BenchVerb: AsyncParsableCommand {

@@ -3,6 +3,7 @@ import Engines
 import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaOpenSSL
+internal import FlotillaSystem
 import FlotillaTLS
 import Keyspace
 

@@ -4,6 +4,7 @@ import Engines
 import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaSharding
+internal import FlotillaSystem
 import Keyspace
 
 struct CheckCommand: AsyncParsableCommand {

@@ -3,6 +3,7 @@ import Client
 import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaSharding
+internal import FlotillaSystem
 internal import Keyspace
 
 struct CompactCommand: AsyncParsableCommand {

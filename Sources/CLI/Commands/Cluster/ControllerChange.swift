@@ -1,7 +1,8 @@
 import Client
 import FlotillaClientCommands
-import FlotillaCommandSupport
+internal import FlotillaCommandSupport
 internal import FlotillaSharding
+internal import FlotillaSystem
 import FoundationEssentials
 internal import Keyspace
 

@@ -6,6 +6,7 @@ import FlotillaCommandSupport
 import FlotillaHost
 import FlotillaServer
 internal import FlotillaSharding
+internal import FlotillaSystem
 internal import Keyspace
 
 struct ControllerVerb: AsyncParsableCommand {
@@ -97,9 +98,8 @@ struct ControllerVerb: AsyncParsableCommand {
             commandName: "give-up",
             abstract: "Declare a group's data lost and reset its shards to empty.",
             discussion: """
-                A group that was re-bootstrapped on empty directories refuses to serve. Either restore a backup \
-                (`snapshot restore`) or use this command, which permanently discards every key in the group's \
-                shards.
+                A group that was re-bootstrapped on empty directories refuses to serve. This command permanently \
+                discards every key in the group's shards. `backup restore --only-group` can then load them again.
 
                 An outgoing shard survives if its target has activated it. An incoming shard returns to its \
                 source, as with `move --force-abort`. If the group will not be rebuilt, run `leave` afterwards.

@@ -4,6 +4,7 @@ import Engines
 import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaServer
+internal import FlotillaSystem
 internal import Keyspace
 
 struct GroupVerb: AsyncParsableCommand {

@@ -5,7 +5,8 @@ import Engines
 import FlotillaCommandSupport
 import FlotillaHost
 import FlotillaInspect
-import FlotillaRestoreCommands
+import FlotillaInspectCommands
+internal import FlotillaSystem
 import Keyspace
 import RaftLog
 

@@ -1,5 +1,4 @@
 import FlotillaClientCommands
-import FlotillaCommandSupport
 import FlotillaSharding
 import Keyspace
 

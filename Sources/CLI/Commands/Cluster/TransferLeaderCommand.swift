@@ -4,6 +4,7 @@ import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaHost
 import FlotillaPlacement
+internal import FlotillaSystem
 internal import Keyspace
 
 struct TransferLeaderCommand: AsyncParsableCommand {

@@ -1,5 +1,6 @@
 import Dispatch
 import FlotillaCommandSupport
+internal import FlotillaSystem
 import FoundationEssentials
 import Glibc
 import Synchronization

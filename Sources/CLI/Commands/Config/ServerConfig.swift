@@ -1,6 +1,7 @@
 import ArgumentParser
 import FlotillaClientCommands
 import FlotillaCommandSupport
+internal import FlotillaSystem
 
 /// Extends a server's command line with the settings of its environment and configuration file.
 struct ServerConfig {

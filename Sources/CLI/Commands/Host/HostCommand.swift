@@ -3,12 +3,12 @@ import Client
 import Engines
 import FlotillaClientCommands
 import FlotillaCommandSupport
-import FlotillaHealth
 import FlotillaHost
 import FlotillaInspect
 import FlotillaPlacement
 import FlotillaServer
 import FlotillaSharding
+internal import FlotillaSystem
 import Keyspace
 import RaftLog
 

@@ -1,6 +1,5 @@
 import Client
 import FlotillaDashboard
-import FlotillaHealth
 import FlotillaHost
 import FlotillaPlacement
 import FlotillaServer

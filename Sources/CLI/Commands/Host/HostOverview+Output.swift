@@ -1,7 +1,7 @@
 import FlotillaClientCommands
 import FlotillaCommandSupport
-import FlotillaHealth
 import FlotillaPlacement
+internal import FlotillaSystem
 import Keyspace
 
 extension HostOverview {

@@ -3,11 +3,11 @@ import Client
 import Engines
 import FlotillaClientCommands
 import FlotillaCommandSupport
-import FlotillaHealth
 import FlotillaHost
 import FlotillaInspect
+import FlotillaInspectCommands
 import FlotillaPlacement
-import FlotillaRestoreCommands
+internal import FlotillaSystem
 import Keyspace
 import RaftLog
 

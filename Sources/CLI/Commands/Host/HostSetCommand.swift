@@ -5,6 +5,7 @@ internal import FlotillaCommandSupport
 internal import FlotillaHost
 internal import FlotillaPlacement
 internal import FlotillaSharding
+internal import FlotillaSystem
 internal import Keyspace
 
 struct HostSetCommand: AsyncParsableCommand {

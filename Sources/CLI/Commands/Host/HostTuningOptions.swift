@@ -1,6 +1,7 @@
 import ArgumentParser
 import FlotillaCommandSupport
 import FlotillaServer
+internal import FlotillaSystem
 
 /// The flags of `flotilla start` that it passes on to its replicas.
 struct HostTuningOptions: ParsableArguments {

@@ -5,8 +5,10 @@ import FlotillaBackup
 import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaHost
-import FlotillaLogArchive
+internal import FlotillaInspectCommands
 package import FlotillaPlacement
+internal import FlotillaSystem
+import FlotillaTransfer
 
 extension HostRegistry.RedisMode: ExpressibleByArgument {}
 
@@ -71,7 +73,7 @@ struct InitCommand: AsyncParsableCommand {
             if time.at != nil { note("if init fails, repeat it with that backup and without --at, or delete it") }
         }
         if enableAuth {
-            note("if init is interrupted, finish with `flotilla user add NAME` and `flotilla auth enable`")
+            note("if init is interrupted, finish with `flotilla user add NAME --role admin` and `flotilla auth enable`")
         }
         let response = from != nil && request.from == nil ? nil : try await initialize(request)
         let listing = try await waitUntilReady(after: response)

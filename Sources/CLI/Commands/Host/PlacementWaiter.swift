@@ -3,6 +3,7 @@ import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaHost
 import FlotillaPlacement
+internal import FlotillaSystem
 
 /// Prints the progress of placement until a condition holds.
 struct PlacementWaiter {

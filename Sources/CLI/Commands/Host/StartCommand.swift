@@ -3,10 +3,11 @@ import Client
 import Engines
 import FlotillaClientCommands
 import FlotillaCommandSupport
-import FlotillaHTTPService
 import FlotillaHost
+import FlotillaListeners
 import FlotillaPlacement
 import FlotillaServer
+internal import FlotillaSystem
 import FlotillaTLS
 import Glibc
 import Keyspace

@@ -4,6 +4,7 @@ import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaDataModel
 import FlotillaInspectCommands
+internal import FlotillaSystem
 import FoundationEssentials
 import Glibc
 

@@ -1,6 +1,7 @@
 import ArgumentParser
 import FlotillaClientCommands
 import FlotillaCommandSupport
+internal import FlotillaSystem
 import FoundationEssentials
 import Glibc
 

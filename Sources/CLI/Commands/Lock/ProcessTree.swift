@@ -1,5 +1,6 @@
 import Engines
 import FlotillaCommandSupport
+internal import FlotillaSystem
 import Glibc
 
 /// This process's only child and all its descendants.

@@ -1,4 +1,4 @@
-import FlotillaCommandSupport
+internal import FlotillaSystem
 import Glibc
 
 /// Passes each signal of `flotilla lock` to its command once.

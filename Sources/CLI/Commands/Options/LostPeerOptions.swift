@@ -1,8 +1,8 @@
 import ArgumentParser
 import Client
-import FlotillaCommandSupport
 import FlotillaHost
 import FlotillaOpenSSL
+internal import FlotillaSystem
 import FlotillaTLS
 import FlotillaTransfer
 

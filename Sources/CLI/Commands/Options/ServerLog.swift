@@ -1,6 +1,7 @@
 import ArgumentParser
 import FlotillaCommandSupport
 import FlotillaServer
+internal import FlotillaSystem
 import FoundationEssentials
 import Logging
 import Synchronization

@@ -1,6 +1,7 @@
 import ArgumentParser
 import FlotillaCommandSupport
 import FlotillaOpenSSL
+internal import FlotillaSystem
 import FlotillaTLS
 import Glibc
 import Keyspace

@@ -3,6 +3,7 @@ import Client
 import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaSharding
+internal import FlotillaSystem
 import Keyspace
 
 struct UpgradeCommand: AsyncParsableCommand {

@@ -3,7 +3,7 @@ internal import FlotillaBackup
 internal import FlotillaCommandSupport
 internal import FlotillaDataModel
 internal import FlotillaInspect
-internal import FlotillaLogArchive
+internal import FlotillaTransfer
 internal import Keyspace
 
 /// `flotilla snapshot diff`.

@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import FlotillaCommandSupport
 internal import FlotillaDataModel
 internal import FlotillaInspect
+internal import FlotillaSystem
 
 /// Narrows `SelectionOptions` by type, pattern and range.
 struct FilterOptions: ParsableArguments {

@@ -1,7 +1,7 @@
 public import ArgumentParser
-internal import FlotillaCommandSupport
 internal import FlotillaDataModel
 internal import FlotillaInspect
+internal import FlotillaSystem
 
 /// `flotilla snapshot histogram`.
 public struct HistogramCommand: ReadingCommand {

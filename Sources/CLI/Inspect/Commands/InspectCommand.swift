@@ -2,6 +2,7 @@ public import ArgumentParser
 internal import Engines
 internal import FlotillaCommandSupport
 internal import FlotillaInspect
+internal import FlotillaSystem
 internal import Keyspace
 
 /// `flotilla snapshot inspect`.

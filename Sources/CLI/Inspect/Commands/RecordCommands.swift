@@ -2,6 +2,7 @@ public import ArgumentParser
 internal import FlotillaCommandSupport
 internal import FlotillaDataModel
 internal import FlotillaInspect
+internal import FlotillaSystem
 internal import Keyspace
 
 /// What `keys` and `scan` are told.

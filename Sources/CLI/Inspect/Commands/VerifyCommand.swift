@@ -3,6 +3,7 @@ internal import Engines
 internal import FlotillaBackup
 internal import FlotillaCommandSupport
 internal import FlotillaInspect
+internal import FlotillaSystem
 internal import Keyspace
 
 /// `flotilla snapshot verify`.

@@ -4,7 +4,7 @@ internal import FlotillaBackup
 internal import FlotillaCommandSupport
 internal import FlotillaDataModel
 internal import FlotillaInspect
-internal import FlotillaLogArchive
+internal import FlotillaTransfer
 internal import Keyspace
 internal import RaftLog
 

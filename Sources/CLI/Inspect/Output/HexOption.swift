@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import FlotillaCommandSupport
 internal import FlotillaInspect
+internal import FlotillaSystem
 
 struct HexOption: ParsableArguments {
     @Flag(help: "Print and parse keys and values in hexadecimal.") var hex = false

@@ -1,4 +1,4 @@
-internal import FlotillaCommandSupport
+internal import FlotillaSystem
 
 /// Standard output, in large pieces.
 final class Output {

@@ -1,5 +1,5 @@
-internal import FlotillaCommandSupport
 internal import FlotillaInspect
+internal import FlotillaSystem
 
 /// Says on the terminal how far reading is.
 final class ProgressBar {

@@ -1,6 +1,7 @@
 internal import Engines
 internal import FlotillaCommandSupport
 internal import FlotillaInspect
+internal import FlotillaSystem
 internal import FoundationEssentials
 internal import Keyspace
 

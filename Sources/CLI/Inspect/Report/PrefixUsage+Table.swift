@@ -1,5 +1,5 @@
-internal import FlotillaCommandSupport
 internal import FlotillaInspect
+internal import FlotillaSystem
 
 extension PrefixUsage {
     static let remainderLabel: String = "(other keys)"

@@ -1,6 +1,7 @@
 internal import Engines
 internal import FlotillaCommandSupport
 internal import FlotillaInspect
+internal import FlotillaSystem
 internal import Keyspace
 
 /// The page of `inspect --html`. It contains keys and user names, but no values.

@@ -1,6 +1,6 @@
 internal import Engines
-internal import FlotillaCommandSupport
 internal import FlotillaInspect
+internal import FlotillaSystem
 internal import Keyspace
 
 /// The facts and tables at the start of a report, for the terminal and for HTML.

@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import Engines
 internal import FlotillaCommandSupport
 internal import FlotillaInspect
+internal import FlotillaSystem
 
 /// A command that reads what may be damaged.
 protocol ReadingCommand: ParsableCommand {

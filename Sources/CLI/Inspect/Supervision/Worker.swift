@@ -1,9 +1,9 @@
 internal import Engines
 internal import FlotillaBackup
-internal import FlotillaCommandSupport
 internal import FlotillaDataModel
 internal import FlotillaInspect
-internal import FlotillaLogArchive
+internal import FlotillaSystem
+internal import FlotillaTransfer
 internal import FoundationEssentials
 internal import Glibc
 
@@ -88,7 +88,7 @@ final class Worker {
     /// A sentence for people, beside the data.
     func note(_ sentence: String) {
         pipe.bar.clear()
-        FlotillaCommandSupport.note(sentence)
+        FlotillaSystem.note(sentence)
     }
 
     /// Adds the file to a damage error that names none.

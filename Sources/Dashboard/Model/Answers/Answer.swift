@@ -1,4 +1,4 @@
-package import FlotillaHealth
+package import FlotillaPlacement
 public import Keyspace
 
 /// What the dashboard answers: the objects of docs/reference/dashboard-api.md, field by field. Whoever encodes them sorts the keys,

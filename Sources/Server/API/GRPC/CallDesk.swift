@@ -1,5 +1,5 @@
-internal import FlotillaAdmission
 internal import FlotillaAuth
+internal import FlotillaListeners
 internal import FlotillaPipeline
 internal import GRPCCore
 internal import Keyspace

@@ -1,5 +1,4 @@
-package import FlotillaAdmission
-internal import FlotillaHTTPService
+package import FlotillaListeners
 package import FlotillaPipeline
 package import FlotillaTLS
 package import GRPCCore

@@ -1,7 +1,7 @@
 internal import Bytes
 internal import DequeModule
-internal import FlotillaAdmission
 internal import FlotillaClientCore
+internal import FlotillaListeners
 internal import FlotillaPipeline
 internal import GRPCCore
 internal import Keyspace

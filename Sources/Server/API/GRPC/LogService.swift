@@ -1,5 +1,4 @@
 internal import Bytes
-internal import FlotillaLogArchive
 internal import FlotillaTransfer
 internal import FoundationEssentials
 internal import GRPCCore

@@ -1,7 +1,7 @@
 internal import Bytes
 internal import Engines
-internal import FlotillaAdmission
 internal import FlotillaAuth
+internal import FlotillaListeners
 internal import FlotillaPipeline
 internal import FlotillaSharding
 internal import FlotillaTransfer

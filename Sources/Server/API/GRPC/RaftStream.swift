@@ -1,5 +1,5 @@
 internal import Bytes
-internal import FlotillaAdmission
+internal import FlotillaListeners
 internal import GRPCCore
 internal import RaftLog
 internal import Synchronization

@@ -1,6 +1,6 @@
 internal import Bytes
-internal import FlotillaAdmission
 internal import FlotillaAuth
+internal import FlotillaListeners
 internal import GRPCCore
 internal import Keyspace
 internal import Synchronization

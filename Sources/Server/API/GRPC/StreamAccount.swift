@@ -1,4 +1,4 @@
-internal import FlotillaAdmission
+internal import FlotillaListeners
 internal import GRPCCore
 internal import Synchronization
 internal import Wire

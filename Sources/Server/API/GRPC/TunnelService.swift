@@ -1,4 +1,4 @@
-internal import FlotillaAdmission
+internal import FlotillaListeners
 internal import FlotillaPipeline
 internal import GRPCCore
 internal import Keyspace

@@ -1,6 +1,6 @@
 internal import Bytes
 internal import Dispatch
-internal import FlotillaAdmission
+internal import FlotillaListeners
 internal import FlotillaPipeline
 internal import GRPCCore
 internal import Keyspace

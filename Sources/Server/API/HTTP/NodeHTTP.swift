@@ -1,5 +1,5 @@
 package import FlotillaAuth
-package import FlotillaHTTPService
+package import FlotillaListeners
 package import FlotillaPipeline
 package import FlotillaTLS
 internal import FlotillaTelemetry

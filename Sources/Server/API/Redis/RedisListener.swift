@@ -1,5 +1,4 @@
-internal import FlotillaAdmission
-internal import FlotillaHTTPService
+internal import FlotillaListeners
 internal import FlotillaTLS
 internal import Keyspace
 internal import NIOCore

@@ -1,9 +1,9 @@
 internal import Engines
 internal import FlotillaBackup
-internal import FlotillaCommandSupport
-internal import FlotillaLogArchive
 internal import FlotillaPlacement
 internal import FlotillaServer
+internal import FlotillaSystem
+internal import FlotillaTransfer
 internal import FoundationEssentials
 internal import Glibc
 

@@ -1,9 +1,9 @@
 package import Client
 package import FlotillaBackup
-internal import FlotillaInspect
-package import FlotillaLogArchive
+package import FlotillaInspect
 package import FlotillaPlacement
 internal import FlotillaServer
+package import FlotillaTransfer
 internal import Keyspace
 internal import Synchronization
 
@@ -19,7 +19,7 @@ package struct BackupTask: Codable, Sendable {
 
         // Since release 0.5.0. Earlier hosts refuse a new case, but would ignore a new field.
 
-        case restoreAt(RestorePoint, KeyRestore)
+        case restorePart(KeyRestore, RestorePoint?, ShardSelection)
         case reportLog(verifies: Bool)
         /// For `init --from`: writes the state at a point as a backup, beside the others.
         case replay(RestorePoint)
@@ -135,17 +135,18 @@ package struct BackupTask: Codable, Sendable {
             "\(location)/".hasPrefix("\($0)/") ? registry.backupTarget($0, on: host) : nil
         }
         let target = registry.backupTarget(location, on: host)
+        func restore(_ arguments: [String], at point: RestorePoint?) async throws -> Response {
+            let arguments = arguments + options.clientArguments("--endpoints", in: registry)
+            return Response(
+                restored: try await run(.restoreKeys(arguments: arguments, at: point), at: location, in: scheduled))
+        }
         switch action {
         case .probe: return Response(marker: (try await run(.probe, at: location, in: target) as TargetListing).marker)
         case .list: return Response(backups: try await run(.list(readsReceipts: true), at: location, in: scheduled))
         case .verify: return Response(verdict: try await run(.verify, at: location, in: scheduled))
-        case .restore(let restore):
-            let arguments = restore.arguments + options.clientArguments("--endpoints", in: registry)
-            return Response(restored: try await run(.restoreKeys(arguments: arguments), at: location, in: scheduled))
-        case .restoreAt(let point, let restore):
-            let arguments = restore.arguments + options.clientArguments("--endpoints", in: registry)
-            return Response(
-                restored: try await run(.restoreKeys(arguments: arguments, at: point), at: location, in: scheduled))
+        case .restore(let keys): return try await restore(keys.arguments, at: nil)
+        case .restorePart(let keys, let point, let shards):
+            return try await restore(keys.arguments + shards.arguments, at: point)
         case .reportLog(let verifies):
             return Response(log: try await run(.reportLog(verifies: verifies), at: location, in: scheduled))
         case .replay: throw InitSurvey.alreadyInitialized(options.address)
@@ -164,6 +165,16 @@ package struct BackupTask: Codable, Sendable {
                     .result
                 throw error
             }
+        }
+    }
+}
+
+extension ShardSelection {
+    fileprivate var arguments: [String] {
+        switch self {
+        case .all: []
+        case .groups(let gids): ["--only-group=" + gids.map(\.description).joined(separator: ",")]
+        case .shards(let shards): ["--only-shard=" + shards.map(\.description).joined(separator: ",")]
         }
     }
 }

@@ -1,10 +1,10 @@
 internal import Engines
 internal import FlotillaBackup
-internal import FlotillaCommandSupport
 internal import FlotillaInspect
-internal import FlotillaLogArchive
 internal import FlotillaPlacement
 internal import FlotillaSharding
+internal import FlotillaSystem
+internal import FlotillaTransfer
 internal import FoundationEssentials
 internal import Glibc
 internal import Keyspace

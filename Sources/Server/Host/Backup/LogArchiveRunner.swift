@@ -1,10 +1,10 @@
 internal import Client
 internal import Engines
 internal import FlotillaBackup
-internal import FlotillaLogArchive
 internal import FlotillaPlacement
 internal import FlotillaServer
 internal import FlotillaSharding
+internal import FlotillaTransfer
 internal import Keyspace
 internal import Logging
 

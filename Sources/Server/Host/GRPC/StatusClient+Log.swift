@@ -1,5 +1,5 @@
 internal import Client
-internal import FlotillaLogArchive
+internal import FlotillaTransfer
 internal import FoundationEssentials
 internal import GRPCCore
 internal import GRPCProtobuf

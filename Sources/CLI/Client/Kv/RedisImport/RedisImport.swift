@@ -3,6 +3,8 @@ internal import Client
 internal import FlotillaCommandSupport
 internal import FlotillaDataModel
 internal import FlotillaInspectCommands
+internal import FlotillaOperations
+internal import FlotillaSystem
 internal import Keyspace
 
 /// Runs `kv import --from`.
@@ -49,14 +51,14 @@ struct RedisImport {
             + "to import for them, add --redis-db all"
     }
 
-    private func summarize(_ counts: [RedisImportReport.Counts]) throws {
+    private func summarize(_ counts: [RedisImportPass.Counts]) throws {
         try report.summarize(counts[0], verified: options.verify ? counts.last : nil, isDryRun: isDryRun)
         if counts.contains(where: { $0.different > 0 }) { throw Exit.notFound }
         if counts.contains(where: { $0.skipped > 0 }) { throw Exit.failed }
     }
 
     private func runPasses(over partitions: [RedisSource.Partition], owners: [Int: Address]) async throws
-        -> [RedisImportReport.Counts]
+        -> [RedisImportPass.Counts]
     {
         report.estimatedKeys = partitions.reduce(0) { $0 + UInt64($1.statistics["keys"] ?? 0) }
         let client = needsCluster ? cluster.makeClient() : nil
@@ -70,8 +72,7 @@ struct RedisImport {
             for pass in passes {
                 for partition in partitions {
                     let database = target.isAll ? RedisDatabase.standalone[partition.database] : target.database
-                    let reader = DatabaseReader(try await source.connect(to: partition), target: database)
-                    try await pass.run(on: reader, database: partition.database)
+                    try await pass.run(on: partition, of: source, into: database)
                 }
             }
             // Keys that moved to a node after its scan caused no redirection.

@@ -1,6 +1,8 @@
 internal import ArgumentParser
 internal import FlotillaCommandSupport
 internal import FlotillaOpenSSL
+internal import FlotillaOperations
+internal import FlotillaSystem
 internal import FlotillaTLS
 
 /// The options of `kv import --from`.
@@ -38,7 +40,8 @@ struct RedisImportOptions: ParsableArguments {
 
     /// Reads the password and certificate files.
     func source(timeout: Duration) throws -> RedisSource {
-        let url = try RedisURL(from ?? "")
+        let url: RedisURL
+        do { url = try RedisURL(from ?? "") } catch { throw ValidationError(error.cause) }
         guard url.usesTLS || !hasTLSFiles else { throw ValidationError("The --from-tls-… options need rediss://.") }
         let user = fromUser.map { Array($0.utf8) } ?? url.user
         let password =

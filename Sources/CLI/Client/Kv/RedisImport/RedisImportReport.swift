@@ -1,19 +1,11 @@
 internal import FlotillaCommandSupport
 internal import FlotillaInspect
+internal import FlotillaOperations
+internal import FlotillaSystem
 internal import Keyspace
 
 /// The progress and the output of an import from Redis.
-final class RedisImportReport {
-    /// The keys of one pass over the source.
-    struct Counts {
-        var succeeded: Int = 0
-        var expired: Int = 0
-        var skipped: Int = 0
-        var different: Int = 0
-
-        var total: Int { succeeded + expired + skipped + different }
-    }
-
+final class RedisImportReport: RedisImportObserver {
     /// JSON is printed at the end, so its list is bounded. A table lists every key.
     private static let jsonProblemsMax: Int = 1_000
     private static let shownKeyBytesMax: Int = 1_024
@@ -28,7 +20,7 @@ final class RedisImportReport {
 
     init(format: OutputFormat) { self.format = format }
 
-    func showProgress(_ action: String, keys: Int, items: Int = 0) {
+    func showProgress(_ action: String, keys: Int, items: Int) {
         let text =
             "\(action) \(keys) of about \(counted(estimatedKeys, "key"))"
             + (items > 0 ? ", and \(counted(items, "item"))" : "")
@@ -56,7 +48,7 @@ final class RedisImportReport {
         }
     }
 
-    func summarize(_ read: Counts, verified: Counts?, isDryRun: Bool) throws {
+    func summarize(_ read: RedisImportPass.Counts, verified: RedisImportPass.Counts?, isDryRun: Bool) throws {
         guard format == .table else {
             var summary = JSONObject()
             summary.set("records", read.total)
