@@ -14,8 +14,9 @@ from pathlib import Path
 
 from backup_command_checks import mount, wait_problem
 from checks import check
+from format_checks import SHIFTED_CLOCK
 from gateway_checks import get
-from harness import PROGRAM, own_mounts, require, wait_for
+from harness import PROGRAM, own_mounts, preloaded, require, wait_for
 from managed_cluster import ManagedCluster, one_host
 from redis_checks import Line
 from remedy_checks import problems
@@ -357,6 +358,24 @@ def archived_log_window_ends_at_a_start_from_an_old_disk_copy(engine):
         # A backup without a log may have any parent directory.
         backup = Path(cluster.json("backup", "list")["backups"][0]["location"])
         cluster.run("backup", "verify", str(shutil.copytree(backup, Path(cluster.path, "cluster-prod", backup.name))))
+
+
+@check(["sqlite"], waits=True)
+def archived_log_with_a_fast_clock_has_the_latest_state_and_refuses_a_later_time(engine):
+    with one_host(engine, shards=2).up(short_rounds()) as cluster:
+        target = archive_to(cluster, f"{cluster.path}/backups")
+        cluster.add_host().start(short_rounds() | preloaded(cluster.path, SHIFTED_CLOCK % 3600))
+        cluster.wait_placed(lambda hosts: len(hosts) == 2 and all(host["replicas"] for host in hosts.values()))
+        wait_problem(cluster, "backupLogLag", "the log time of group 101 is")
+        cluster.put_many([(key, "value") for key in "abcd"])
+        cluster.run("backup", "now")
+        # A replay tolerates a group that stops up to 15 s early.
+        time.sleep(16)
+        point = wait_archived(cluster)
+        keys = cluster.run("snapshot", "keys", target, "--at", "latest").decode()
+        require(set("abcd") <= set(keys.split()), keys)
+        code, output, error = cluster.cli("snapshot", "keys", target, "--at", rfc3339(point))
+        require(code == 1 and not output and "whose clock was far ahead" in error, f"exit {code}: {output} {error}")
 
 
 @contextlib.contextmanager

@@ -36,6 +36,15 @@ import Testing
         #expect(catalog.plan(.time(14)) == nil && catalog.plan(.time(91)) == nil)
     }
 
+    @Test func latestUsesABackupOfAGroupWhoseClockIsAhead() {
+        let names = chain(1...6).map { $0.replacing("0-0-1-7-", with: "0-9000-1-7-") }
+        let catalog = LogCatalog(
+            files: Dictionary(uniqueKeysWithValues: names.map { ($0, 7) }),
+            bases: [LogBase(name: "ahead", time: 8_000, controllerIndex: 4)], clusterID: [1])
+        #expect(catalog.windows.isEmpty && catalog.plan(.time(50)) == nil)
+        #expect(catalog.plan(.latest)?.segments.map(\.sequence) == [4, 5, 6])
+    }
+
     @Test func aBackupFromBeforeTheChainHasNoWindow() {
         #expect(catalog(chain(3...9, root: 3), bases: [2]).windows == [])
     }

@@ -40,6 +40,17 @@ extension ModelCluster {
         #expect(cluster.archiver() == nil && cluster.registry.backup?.settings.continuous == nil)
     }
 
+    @Test func windowsStayWhileANewArchiverCannotListTheTarget() throws {
+        var cluster = ModelCluster(hosts: 3)
+        try cluster.archiveLog()
+        let windows = [RestoreWindow(startMs: 1, endMs: 2)]
+        cluster.run(2) { $0.windows = windows }
+        cluster.run(1, on: "h1") { $0.lagMs = nil }
+        #expect(cluster.planner.archiving.status(now: cluster.now)?.windows == windows)
+        cluster.run(1, on: "h1") { _ in }
+        #expect(cluster.planner.archiving.status(now: cluster.now)?.windows == [])
+    }
+
     @Test func anotherHostTakesOverFromOneThatIsDownOrFails() throws {
         var cluster = ModelCluster(hosts: 3)
         try cluster.archiveLog()

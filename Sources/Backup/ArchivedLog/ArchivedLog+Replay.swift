@@ -47,6 +47,11 @@ extension ArchivedLog {
             } catch let damage as BaseDamage {
                 warnings.append("the backup \(base) is damaged: \(damage.cause)")
                 catalog.remove(plan.base)
+            } catch let skew as LogReplay.ClockSkew {
+                throw BackupError(
+                    "cannot restore \(point.text), because group \(skew.gid) migrated shard \(skew.shard) at "
+                        + "\(LogTime.text(skew.time)) with a group whose clock was far ahead; restore an earlier time, or latest"
+                )
             } catch let error as EngineError where error.isForWantOfRoom {
                 throw BackupError(
                     "the replay has run out of disk space (\(error)); it needs about three times the data's size, so free "
@@ -79,9 +84,9 @@ extension ArchivedLog {
             heartbeat()
             try staging.checkSpace(for: path)
         }
-        let reached = point == .latest ? LogTime.text(plan.time) : point.text
+        let reached = point == .latest ? "its end, which has all writes up to \(LogTime.text(plan.time))" : point.text
         return ["replayed the log from \(base) to \(reached)"]
-            + (parts.count > 2
+            + (parts.count > 2 && point != .latest
                 ? ["the \(parts.count - 1) groups agree on that time only to the accuracy of their clocks"] : [])
             + stops.map {
                 "warning: group \($0.gid) stops at \(LogTime.text($0.time)), because the other group's clock puts the "
@@ -131,9 +136,14 @@ extension ArchivedLog {
         let causes =
             warnings + (earlier?.endedBy.map { [$0] } ?? (windows.isEmpty ? report.damage.prefix(1).map(\.self) : []))
         let cause = causes.isEmpty ? "" : ", because " + causes.joined(separator: ", and ")
+        guard !choices.isEmpty || catalog.plan(.latest) == nil else {
+            return BackupError(
+                "no restore window has \(point.text), because the groups' log times have not reached the backup's; give "
+                    + "--at latest")
+        }
         guard !choices.isEmpty else {
             return BackupError(
-                "\(store.location) has no restore window\(cause); one begins with a backup that is taken while the log "
+                "\(store.location)\(base.map { "/\($0)" } ?? "") has no restore window\(cause); one begins with a backup that is taken while the log "
                     + "is archived; without --at, the command uses the newest backup")
         }
         return BackupError(

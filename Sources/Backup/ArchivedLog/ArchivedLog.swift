@@ -12,6 +12,8 @@ internal import RaftLog
 package struct LogReport: Codable, Sendable {
     package let location: BackupLocation
     package let windows: [RestoreWindow]
+    /// The start of the first window, if the log has not reached it yet.
+    package let opensAtMs: UInt64?
     package let segments: Int
     package let bytes: UInt64
     /// The first segments that are damaged or missing.
@@ -28,6 +30,8 @@ package final class ArchivedLog {
     /// The cluster's directory.
     let store: any BackupStore
     let staging: BackupStaging
+    /// The name of the only backup to use.
+    let base: String?
     let heartbeat: () -> Void
     private let clusterID: [UInt8]
     private let backups: [StoredBackup]
@@ -41,7 +45,7 @@ package final class ArchivedLog {
         heartbeat: @escaping () -> Void = {}
     ) throws {
         let store = try directory.store(staging, heartbeat: heartbeat)
-        (self.store, self.staging, self.heartbeat) = (store, staging, heartbeat)
+        (self.store, self.staging, self.base, self.heartbeat) = (store, staging, base, heartbeat)
         var files: [String: UInt64] = [:]
         for folder in try store.names(in: BackupLayout.logName) where UInt64(folder) != nil {
             for (name, bytes) in try store.sizes(in: "\(BackupLayout.logName)/\(folder)") {
@@ -105,7 +109,8 @@ package final class ArchivedLog {
         var damage = catalog.segments.compactMap { catalog.damage[$0] }
         damage += catalog.windows.compactMap(\.endedBy).filter { $0.hasSuffix(" is missing") && !damage.contains($0) }
         return LogReport(
-            location: store.location, windows: catalog.windows, segments: catalog.segments.count,
+            location: store.location, windows: catalog.windows,
+            opensAtMs: catalog.windows.isEmpty ? catalog.openSince : nil, segments: catalog.segments.count,
             bytes: catalog.segments.reduce(0) { $0 + $1.bytes }, damage: Array(damage.prefix(Self.damageReportedMax)))
     }
 

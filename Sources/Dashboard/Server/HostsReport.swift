@@ -1,3 +1,4 @@
+internal import FlotillaBackup
 internal import FlotillaPlacement
 internal import FlotillaSharding
 
@@ -24,11 +25,14 @@ extension HostsReport.Backup {
         guard let schedule = listing.registry.backup else { return nil }
         let newest = schedule.usable.isEmpty ? "" : "; the newest is \(schedule.ageSeconds(now: now)) s old"
         let interval = schedule.isPaused ? "Paused" : "Every \(schedule.settings.everySeconds) s"
-        let log = listing.logArchive?.lagMs.map {
-            " The archived log has all writes that are older than \($0 / 1_000 + 1) s."
+        let log = listing.logArchive.map { archive in
+            " The archived log has all writes that are older than \((archive.lagMs ?? 0) / 1_000 + 1) s. Restorable: "
+                + (archive.windows.isEmpty ? "no window yet" : archive.windows.map(\.text).joined(separator: "; "))
+                + "."
         }
         summary = "\(interval). Verified backups: \(schedule.usable.count)\(newest).\(log ?? "")"
-        problem = listing.backupProblems(now: now).first?.text
+        let problems = listing.backupProblems(now: now).map(\.text)
+        problem = problems.isEmpty ? nil : problems.joined(separator: "; ")
         ageSeconds = schedule.usable.isEmpty ? nil : schedule.ageSeconds(now: now)
     }
 }

@@ -30,6 +30,8 @@ package struct LogArchiveStatus: Sendable, Equatable, Codable {
     package var lagMs: UInt64?
     /// Why the latest round has not archived every write.
     package var problem: String?
+    /// Names two groups whose log times are far apart. The windows end at the earlier one.
+    package var clockSkew: String?
     /// For how long the host has been unable to use the target.
     package var failingMs: UInt64 = 0
     /// Why a window has ended, if that was recently or no new one has begun.

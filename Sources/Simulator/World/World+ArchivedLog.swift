@@ -168,6 +168,7 @@ extension World {
             try allowingRejoins(after: plan.base) { try $0.checkRestore(plan) }
             report.restores += 1
         }
+        if let plan = catalog.plan(.latest) { try allowingRejoins(after: plan.base) { try $0.checkLatest(plan) } }
     }
 
     private var mayLackWindow: Bool {
@@ -178,7 +179,7 @@ extension World {
         let hasSmallGroup = groups.contains { group in
             leader(of: group.gid).flatMap { nodes[$0].shell?.driver.core.membership.voters.count } ?? 3 < 3
         }
-        return hasSmallGroup && (newest > start + now || archive.status?.problem?.hasPrefix("the clock of") == true)
+        return hasSmallGroup && (newest > start + now || archive.status?.clockSkew != nil)
     }
 
     private func departedGroups(_ base: LogBase) -> [GroupID] {
@@ -286,7 +287,11 @@ extension World {
     private mutating func checkRestore(_ plan: LogCatalog.Plan) throws {
         let engine = MemoryEngine()
         let replay = try startReplay(plan, in: engine)
-        try replay.run(plan, to: .time(plan.time)) { [archive, clusterID] in try archive.read($0, clusterID) }
+        do {
+            try replay.run(plan, to: .time(plan.time)) { [archive, clusterID] in try archive.read($0, clusterID) }
+        } catch is LogReplay.ClockSkew {
+            return report.earlyStops += 1
+        }
         let (positions, early) = (replay.positions, Set(replay.earlyStops.map(\.gid)))
         // The observer forgets the log of a lost group.
         for (gid, applied) in positions.sorted(by: { $0.key < $1.key }) where report.groupsLost == 0 {
@@ -305,6 +310,21 @@ extension World {
             try replay.parts().first.flatMap { try ControllerMachine.map(in: $0.header) }?.moves.isEmpty == false
         report.restoresInMigrations += migrates ? 1 : 0
         report.earlyStops += early.count
+        try checkKeys(try replay.finish(at: plan.time), in: engine, at: positions, plan.time)
+    }
+
+    /// No clock keeps an archived entry out of the latest state.
+    private func checkLatest(_ plan: LogCatalog.Plan) throws {
+        let engine = MemoryEngine()
+        let replay = try startReplay(plan, in: engine)
+        try replay.run(plan, to: .latest) { try archive.read($0, clusterID) }
+        let (positions, early) = (replay.positions, Set(replay.earlyStops.map(\.gid)))
+        for part in try plan.segments.flatMap({ try archive.read($0, clusterID).parts }) where !early.contains(part.gid)
+        {
+            if let applied = positions[part.gid], try applied.position.index < part.entries().last?.index ?? 0 {
+                try violate("a restore to the latest time lacks archived entries of group \(part.gid)")
+            }
+        }
         try checkKeys(try replay.finish(at: plan.time), in: engine, at: positions, plan.time)
     }
 

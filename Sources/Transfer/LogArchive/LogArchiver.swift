@@ -60,6 +60,7 @@ package struct LogArchiver: Sendable {
     }
 
     private static let windowsReported: Int = 20
+    private static let clockSkewTolerated: Milliseconds = 10_000
     private static let gapReportTime: Milliseconds = 3_600_000
     /// Surveys of a larger target are less frequent.
     private static let surveyTimePerSegment: Milliseconds = 10
@@ -80,8 +81,7 @@ package struct LogArchiver: Sendable {
     private var missingSince: [GroupID: Milliseconds] = [:]
     private var problem: String?
     private var mapNumber: UInt64 = 0
-    /// The group whose time holds the window back, and its distance from the controller's.
-    private var slowClock: (gid: GroupID, behind: Milliseconds)?
+    private var clockSkew: String?
 
     /// - Parameter schedule: `BackupSchedule.createdAt`.
     package init(_ environment: any LogEnvironment, clusterID: [UInt8], schedule: UInt64, timing: Timing = Timing()) {
@@ -108,11 +108,7 @@ package struct LogArchiver: Sendable {
         }
         (status.windows, status.gap) = (windows.suffix(Self.windowsReported), gap ?? status.gap)
         (status.lagMs, status.failingMs) = (currentAt.map { now - $0 }, now - (failingSince ?? now))
-        (status.problem, status.mapNumber) = (problem, mapNumber)
-        if let (gid, behind) = slowClock {
-            status.lagMs = status.lagMs.map { $0 + behind }
-            status.problem = problem ?? "the clock of group \(gid) is \(behind / 1_000) s behind the controller's"
-        }
+        (status.problem, status.clockSkew, status.mapNumber) = (problem, clockSkew, mapNumber)
         status.positions = tip?.cursors.compactMapValues(\.position?.index) ?? [:]
         return status
     }
@@ -168,8 +164,9 @@ package struct LogArchiver: Sendable {
         guard parent != nil || round.isComplete else { return false }
         let isIdle = round.segment.parts.isEmpty && round.segment.cursors.count == parent?.cursors.count
         let isProofDue = storedAt.map { start >= $0 + timing.idleInterval } ?? true
-        // The window does not include the parent's last entries yet.
-        let wasBehind = parent.map { $0.name.lastTime > $0.name.time } == true
+        // This segment extends the window over the parent's last entries.
+        let wasBehind =
+            parent.map { $0.name.lastTime > $0.name.time && $0.name.lastTime <= round.segment.name.time } == true
         if !isIdle || (isProofDue || wasBehind && round.isComplete) && round.segment.name.time > parent?.name.time ?? 0
         {
             let file = round.segment.encode()
@@ -185,7 +182,7 @@ package struct LogArchiver: Sendable {
         }
         if round.isComplete {
             (currentAt, mapNumber) = (start, round.map?.number ?? 0)
-            slowClock = round.slowestGroup.flatMap { $0.behind > timing.interval + environment.now - start ? $0 : nil }
+            clockSkew = round.clockSkew(above: Self.clockSkewTolerated + environment.now - start)
         }
         return round.hasMore
     }

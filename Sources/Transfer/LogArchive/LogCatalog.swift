@@ -27,7 +27,7 @@ package struct LogCatalog: Sendable {
     package struct Plan: Sendable {
         package let base: LogBase
         package let segments: [SegmentName]
-        /// The latest log time that is replayed, in all groups but that of a position.
+        /// All groups are replayed to this log time. `latest` and the group of a position may go further.
         package let time: Milliseconds
         package let window: RestoreWindow
     }
@@ -113,32 +113,36 @@ package struct LogCatalog: Sendable {
     }
 
     /// Each backup with the segments after its anchor, in the order of the runs and then of the backups.
+    ///
+    /// A window's start is after its end until the slowest group's log time has reached that of the backup.
     private var spans: [Span] {
         runs.flatMap { run -> [Span] in
             let (end, ending) = (run[run.count - 1].time, ending(of: run))
+            let lastTime = max(end, run[run.count - 1].lastTime)
             return bases.compactMap { base in
-                guard base.time <= end, let anchor = run.lastIndex(where: base.contains) else { return nil }
+                guard base.time <= lastTime, let anchor = run.lastIndex(where: base.contains) else { return nil }
                 return (base, run[(anchor + 1)...], RestoreWindow(startMs: base.time, endMs: end, endedBy: ending))
             }
         }
     }
 
-    package var windows: [RestoreWindow] { RestoreWindow.merge(spans.map(\.window)) }
+    package var windows: [RestoreWindow] { RestoreWindow.merge(spans.map(\.window).filter { $0.startMs <= $0.endMs }) }
 
     /// The start of the window that grows with the tip, also if the tip has not reached it yet.
-    var openSince: Milliseconds? { bases.first { runs.last?.contains(where: $0.contains) == true }?.time }
+    package var openSince: Milliseconds? { bases.first { runs.last?.contains(where: $0.contains) == true }?.time }
 
     /// Returns `nil` if no window has the point.
     package func plan(_ point: RestorePoint) -> Plan? {
-        let spans = spans
-        let wanted: Milliseconds? =
-            switch point {
-            case .time(let time): time
-            case .before(let position): position.time - 1
-            case .latest: spans.last?.window.endMs
+        let time: Milliseconds
+        switch point {
+        case .time(let wanted): time = wanted
+        case .before(let position): time = position.time - 1
+        case .latest:
+            return spans.last.map {
+                Plan(base: $0.base, segments: Array($0.segments), time: $0.window.endMs, window: $0.window)
             }
-        guard let time = wanted, let span = spans.last(where: { ($0.window.startMs...$0.window.endMs).contains(time) })
-        else { return nil }
+        }
+        guard let span = spans.last(where: { $0.window.startMs <= time && time <= $0.window.endMs }) else { return nil }
         var count = span.segments.count { $0.time < time } + 1
         // The entry may have committed only after a round that began at its log time.
         if case .before = point { count = span.segments.count { $0.time <= time } + 2 }

@@ -18,6 +18,15 @@ package final class LogReplay {
         package let families: [FamilyID]
     }
 
+    /// The other group of a cutover has a clock that is far ahead, so this group cannot reach the restore point.
+    package struct ClockSkew: Error {
+        package let gid: GroupID
+        package let shard: ShardID
+        package let time: Milliseconds
+    }
+
+    /// An earlier stop would omit too many writes before the restore point.
+    private static let earlyStopMax: Milliseconds = 15_000
     private static let batchBytes: Int = 1 << 20
     /// A longer payload is no `collect`, and need not be decoded twice.
     private static let collectBytesMax: Int = 21
@@ -69,7 +78,7 @@ package final class LogReplay {
     package var earlyStops: [(gid: GroupID, shard: ShardID, time: Milliseconds)] {
         sortedGroups.compactMap { group in
             switch group.wait {
-            case .freeze(let move)?, .activation(let move)?: (group.layout.gid, move.shard, group.applied.logTime)
+            case .freeze(let move)?, .activation(let move)?: (group.layout.gid, move.shard, group.waitTime)
             case nil: nil
             }
         }
@@ -78,10 +87,17 @@ package final class LogReplay {
     // MARK: - Replay
 
     package func run(_ plan: LogCatalog.Plan, to point: RestorePoint, read: (SegmentName) throws -> LogSegment) throws {
-        guard case .before(let position) = point else {
-            return try run(plan.segments, read: read) { $0.time <= plan.time }
+        try run(plan.segments, read: read) { entry in
+            switch point {
+            case .latest: true
+            case .before(let position) where entry.gid == position.gid: entry.index < position.index
+            case .before, .time: entry.time <= plan.time
+            }
         }
-        try run(plan.segments, read: read) { $0.gid == position.gid ? $0.index < position.index : $0.time <= plan.time }
+        if let stop = earlyStops.min(by: { $0.time < $1.time }), stop.time + Self.earlyStopMax < plan.time {
+            throw ClockSkew(gid: stop.gid, shard: stop.shard, time: stop.time)
+        }
+        guard case .before(let position) = point else { return }
         guard groups[position.gid]?.excluded == position || groups[position.gid]?.wait != nil else {
             throw EngineError.mismatch(
                 "the archived log has no entry \(position); copy a position from `flotilla snapshot log`")
@@ -159,7 +175,8 @@ package final class LogReplay {
             if let move = collected(by: first, in: gid), !activated.contains(move), try group.hasFrozen(move),
                 includes(EntryPosition(gid: gid, index: first.index, time: max(group.applied.logTime, first.stamp)))
             {
-                return group.wait = .activation(move)
+                (group.wait, group.waitTime) = (.activation(move), max(group.applied.logTime, first.stamp))
+                return
             }
             var (time, bytes, excluded) = (group.applied.logTime, 0, EntryPosition?.none)
             let batch = rest.prefix { entry in
@@ -171,7 +188,11 @@ package final class LogReplay {
                 if !includes(position) { excluded = position }
                 return excluded == nil
             }
-            if let name = try batch.isEmpty ? nil : group.apply(batch) { return try wait(for: name, in: group) }
+            if let name = try batch.isEmpty ? nil : group.apply(batch) {
+                let waiting = batch.first { $0.index > group.applied.position.index }
+                group.waitTime = max(group.applied.logTime, waiting?.stamp ?? 0)
+                return try wait(for: name, in: group)
+            }
             try progress()
             group.excluded = excluded
             rest = excluded == nil ? rest.dropFirst(batch.count) : []

@@ -43,15 +43,17 @@ struct LogRound: Sendable {
     /// The segment has every write that was acknowledged before the round.
     var isComplete: Bool { gap == nil && map != nil && completed.isSuperset(of: segment.cursors.keys) }
 
-    /// The group with the earliest time, and its distance from the controller's.
-    var slowestGroup: (gid: GroupID, behind: Milliseconds)? {
-        guard let reference = segment.cursors[.controller]?.completeAt,
-            let (gid, cursor) = segment.cursors.min(by: {
-                ($0.value.completeAt, $0.key) < ($1.value.completeAt, $1.key)
-            })
-        else { return nil }
-        return (gid, reference - cursor.completeAt)
+    /// Describes the groups with the earliest and the latest log time, if those are further apart than this.
+    func clockSkew(above tolerance: Milliseconds) -> String? {
+        let times = segment.cursors.map { (time: $0.value.completeAt, gid: $0.key) }
+        guard let first = times.min(by: <), let last = times.max(by: <), last.time > first.time + tolerance else {
+            return nil
+        }
+        return
+            "the log time of \(Self.title(last.gid)) is \((last.time - first.time) / 1_000) s ahead of \(Self.title(first.gid))'s"
     }
+
+    private static func title(_ gid: GroupID) -> String { gid == .controller ? "the controller" : "group \(gid)" }
 
     mutating func run() async {
         await readController()
@@ -117,7 +119,7 @@ struct LogRound: Sendable {
 
     /// Reads from the leader, or from a follower while the leader is absent or lacks the entries.
     private func read(_ gid: GroupID) async -> Reading {
-        let title = gid == .controller ? "the controller" : "group \(gid)"
+        let title = Self.title(gid)
         var reading = Reading(gid: gid, cursor: segment.cursors[gid] ?? LogSegment.Cursor())
         let party = Party(clusterID: segment.clusterID, gid: gid, identity: reading.cursor.identity)
         let probe = LogRequest(party: party, archived: archived[gid]?.index ?? 0, after: nil, bytesMax: 0)

@@ -22,6 +22,8 @@ final class ReplayedGroup {
     /// The segment with its next entry.
     var segment: Int = 0
     var wait: Wait?
+    /// The log time of the entry that waits.
+    var waitTime: Milliseconds = 0
     /// It is not in the backup, and has received no shard since then.
     var mayPrecedeBase: Bool = false
     /// The first entry beyond the restore point.

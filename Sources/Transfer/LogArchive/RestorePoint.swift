@@ -5,7 +5,7 @@ package import RaftLog
 package enum RestorePoint: Sendable, Equatable, Codable {
     /// After all entries with at most this log time.
     case time(Milliseconds)
-    /// At the end of the newest window.
+    /// After every archived entry of the newest window, whatever its log time.
     case latest
     /// Just before an entry. The other groups stop before its log time.
     case before(EntryPosition)

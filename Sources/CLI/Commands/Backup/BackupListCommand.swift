@@ -44,7 +44,8 @@ extension LogReport {
     var text: String {
         let lines =
             windows.map { "restorable: \($0.text)" + ($0.endedBy.map { "; it ends because \($0)" } ?? "") }
-            + (windows.isEmpty ? ["no time is restorable until the next backup"] : [])
+            + (windows.isEmpty
+                ? ["no time is restorable until \(opensAtMs.map(LogTime.text) ?? "the next backup")"] : [])
             + damage.filter { problem in !windows.contains { $0.endedBy == problem } }
         let size = "\(counted(segments, "segment")), \(humanBytes(bytes))"
         return "archived log in \(location): \(size)\n" + lines.map { "  \($0)\n" }.joined()

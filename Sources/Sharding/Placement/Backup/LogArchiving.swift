@@ -26,6 +26,9 @@ package struct LogArchiving: Sendable {
         guard var status = report.logArchive else { return }
         status.problem = status.problem.map { HostRegistry.line("\(report.address): \($0)") }
         status.gap = status.gap.map(HostRegistry.line)
+        status.clockSkew = status.clockSkew.map(HostRegistry.line)
+        // A new archiver may be unable to list the target.
+        if status.lagMs == nil, status.windows.isEmpty { status.windows = reported?.windows ?? [] }
         reported = status
         if let milliseconds = status.lagMs { lag = (milliseconds, now) }
         if status.failingMs >= Self.failureTolerated { failedAt[report.id] = now }
@@ -87,6 +90,12 @@ extension LogArchiveStatus {
                     kind: .logLag, text: "the archived log is \(lagMs / 1_000) s behind: \(cause)",
                     remedy:
                         "check that every group has a leader, and that the target is reachable, writable and not full"))
+        }
+        if let clockSkew {
+            problems.append(
+                BackupProblem(
+                    kind: .logLag, text: "recent times cannot be restored, because \(clockSkew)",
+                    remedy: "correct the hosts' clocks; until the log times agree, restore with --at latest"))
         }
         if let gap {
             problems.append(
