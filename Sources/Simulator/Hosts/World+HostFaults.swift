@@ -1,5 +1,6 @@
 internal import FlotillaPlacement
 internal import Keyspace
+internal import RaftLog
 
 /// Faults of whole hosts and zones, and the operator's commands. The faults of single nodes continue beside them.
 extension World {
@@ -58,7 +59,12 @@ extension World {
     private func canLose(_ machines: [ManagedHosts.Machine]) -> Bool {
         let lost = Set((machines + managed.machines.filter(\.isDestroyed)).map(\.report.id))
         return managed.registry.groups.allSatisfy { group in
-            let affected = group.replicas.count { $0.state.runs && $0.host.map(lost.contains) == true }
+            let members = groups[group.gid].nodes
+            // A replica that has left the registry votes until its removal is applied.
+            let lostVoters = members.flatMap { nodes[$0].shell?.driver.core.membership.voters ?? [] }.map(\.rawValue)
+                .filter { managed.destroyed.contains(members[Int($0)]) }
+            let running = group.replicas.filter { $0.state.runs && $0.host.map(lost.contains) == true }.map(\.id)
+            let affected = Set(running + lostVoters).count
             return affected == 0 || (affected == 1 && groups[group.gid].ailing == nil && !hasSilentDamage(group.gid))
         }
     }

@@ -105,8 +105,7 @@ struct ClusterModel {
         switch (command, reply) {
         case (.clear(let shard, let last), .cleared(let through)):
             return clear(shard, from: last, through: through, entry.index, gid)
-        case (.adopt(let shard, _), .stepped): return adopt(shard, gid)
-        case (.reset(let shard), .stepped):
+        case (.adopt(let shard, _), .stepped), (.reset(let shard), .stepped):
             lingering.subtract(overruledMoves(of: shard.shard, at: gid).filter { $0.epoch < shard.epoch })
             return adopt(shard, gid)
         case (.freeze(let shard, let target), .stepped): return freeze(shard, to: target, gid)
