@@ -369,8 +369,8 @@ def archived_log_with_a_fast_clock_has_the_latest_state_and_refuses_a_later_time
         wait_problem(cluster, "backupLogLag", "the log time of group 101 is")
         cluster.put_many([(key, "value") for key in "abcd"])
         cluster.run("backup", "now")
-        # A replay tolerates a group that stops up to 15 s early.
-        time.sleep(16)
+        # A replay tolerates a group that stops up to 1 s early.
+        time.sleep(1.1)
         point = wait_archived(cluster)
         keys = cluster.run("snapshot", "keys", target, "--at", "latest").decode()
         require(set("abcd") <= set(keys.split()), keys)

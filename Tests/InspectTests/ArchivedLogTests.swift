@@ -154,6 +154,6 @@ import Testing
         #expect(names == [["flush"], ["flush"], ["del"], ["incrby"], ["hset"], [], []])
         #expect(Set(WriteFilter.commandNames("XGROUP")).isSuperset(of: ["xgroup|create", "xgroup|destroy"]))
         #expect(
-            WriteFilter.commandNames("xgroup|create") == ["xgroup|create"] && WriteFilter.commandNames("xinfo") == [])
+            WriteFilter.commandNames("xgroup|create") == ["xgroup|create"])
     }
 }

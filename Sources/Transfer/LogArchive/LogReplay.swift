@@ -25,8 +25,8 @@ package final class LogReplay {
         package let time: Milliseconds
     }
 
-    /// An earlier stop would omit too many writes before the restore point.
-    private static let earlyStopMax: Milliseconds = 15_000
+    /// Correct clocks differ by less.
+    private static let earlyStopMax: Milliseconds = 1_000
     private static let batchBytes: Int = 1 << 20
     /// A longer payload is no `collect`, and need not be decoded twice.
     private static let collectBytesMax: Int = 21
