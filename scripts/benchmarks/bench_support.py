@@ -159,6 +159,14 @@ def plot(groups: dict[str, dict[str, float]]) -> str:
             '<rect width="100%" height="100%" fill="white"/>\n' + "\n".join(parts) + "\n</svg>\n")
 
 
+def published(name: str) -> tuple[str, dict[str, dict[str, str]]]:
+    """The caption and the cells of a table on the page. Both are empty if the page does not have it."""
+    section: str = PAGE.read_text().partition(f"<!-- {name} -->\n")[2].partition("<!-- end -->")[0]
+    rows: list[list[str]] = [
+        [cell.strip() for cell in line.split("|")[1:-1]] for line in section.splitlines() if line.startswith("|")]
+    return section.partition("\n\n")[0], {row: dict(zip(rows[0][1:], cells, strict=True)) for row, *cells in rows[2:]}
+
+
 class Table:
     """Saved after every change, so that an interrupted run keeps its results."""
 
@@ -168,12 +176,8 @@ class Table:
         self.caption: str = caption
         self.cells: dict[str, dict[str, str]] = {}
         self.bars: dict[str, dict[str, float]] = {}
-
-    def load_published(self) -> None:
-        """Starts from the published table if it has the same caption, so that a run can replace single columns."""
-        text: str = PAGE.read_text().partition(f"<!-- {self.name} -->\n{self.caption}\n\n")[2].partition("\n\n")[0]
-        rows: list[list[str]] = [[cell.strip() for cell in line.split("|")[1:-1]] for line in text.splitlines()]
-        self.cells = {name: dict(zip(rows[0][1:], cells, strict=True)) for name, *cells in rows[2:]}
+        if options.publish and not published(name)[1]:
+            print(f"{PAGE.name} has no table {name}, so --publish does not change it", file=sys.stderr)
 
     def set(self, row: str, column: str, text: str, bar: float | None = None) -> None:
         print(f"{row} | {column} | {text}", flush=True)
@@ -181,16 +185,30 @@ class Table:
         if bar is not None:
             self.bars.setdefault(row, {})[column] = bar
         (self.options.output / f"{self.name}.md").write_text(self.markdown())
-        if self.bars:
-            for directory in [self.options.output] + [PAGE.parent] * self.options.publish:
-                (directory / f"benchmark-{self.name}.svg").write_text(plot(self.bars))
+        self.save_plot(self.options.output)
         if self.options.publish:
-            section: str = f"(?s)(?<=<!-- {self.name} -->\n).*?(?=<!-- end -->)"
-            PAGE.write_text(re.sub(section, lambda _: self.markdown() + "\n", PAGE.read_text(), count=1))
+            self.publish()
 
-    def markdown(self) -> str:
-        columns: list[str] = list(dict.fromkeys(column for row in self.cells.values() for column in row))
+    def save_plot(self, directory: Path) -> None:
+        if self.bars:
+            (directory / f"benchmark-{self.name}.svg").write_text(plot(self.bars))
+
+    def publish(self) -> None:
+        """The page chooses the rows and columns. Figures that were measured under another caption are cleared."""
+        caption, cells = published(self.name)
+        if not cells:
+            return
+        for row, old in cells.items():
+            for column in old:
+                old[column] = self.cells.get(row, {}).get(column, old[column] if caption == self.caption else "")
+        section: str = f"(?s)(?<=<!-- {self.name} -->\n).*?(?=<!-- end -->)"
+        PAGE.write_text(re.sub(section, lambda _: self.markdown(cells) + "\n", PAGE.read_text(), count=1))
+        self.save_plot(PAGE.parent)
+
+    def markdown(self, cells: dict[str, dict[str, str]] | None = None) -> str:
+        cells = cells or self.cells
+        columns: list[str] = list(dict.fromkeys(column for row in cells.values() for column in row))
         rows: list[list[str]] = [["", *columns], ["---"] * (len(columns) + 1)]
-        rows += [[name, *(row.get(column, "") for column in columns)] for name, row in self.cells.items()]
+        rows += [[name, *(row.get(column, "") for column in columns)] for name, row in cells.items()]
         image: str = f"\n![Throughput by workload](benchmark-{self.name}.svg)\n" if self.bars else ""
         return f"{self.caption}\n\n" + "".join(f"| {' | '.join(row)} |\n" for row in rows) + image

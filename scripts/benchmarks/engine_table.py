@@ -4,9 +4,41 @@ import argparse
 
 from bench_support import Result, Table, bench_engines, parse, with_spread
 
-WORKLOADS: str = "get,scan,get-cold,transfer,log-apply,read-while-writing,ycsb-a,ycsb-b,ycsb-e,queue"
-CONCURRENT: str = "read-while-writing,ycsb-a,ycsb-b,ycsb-c,ycsb-e,ycsb-f"
-SEQUENTIAL: str = "get,get-miss,snapshot-get,multi-get,scan,export,ingest,transfer,checkpoint,write,log-apply,queue"
+# Each row shows the rate of a workload and batch size, or a measure of the report's summary.
+Rows = dict[str, tuple[str, int | None] | str]
+ALONE: Rows = {
+    "Synced batches of 32 writes (log-apply), keys/s": ("log-apply", 32),
+    "Synced single writes (log-apply), keys/s": ("log-apply", 1),
+    "Reads, keys/s": ("get", None),
+    "Reads and buffered writes (ycsb-a), keys/s": ("ycsb-a", None),
+    "Disk space after compaction, MiB": "Disk space",
+    "Write amplification of the synced batches": "Bytes written",
+}
+ON_HOSTS: Rows = {
+    "Writes, keys/s": ("write", None),
+    "Reads, keys/s": ("get", None),
+    "Reads and writes (ycsb-a), keys/s": ("ycsb-a", None),
+    "Short scans (ycsb-e), operations/s": ("ycsb-e", None),
+    "Write p99, µs": "Write p99",
+    "Read p99, µs": "Read p99",
+}
+
+
+def fill(options: argparse.Namespace, name: str, rows: Rows, keys: int, *flags: str) -> None:
+    report: Result = bench_engines(f"--keys={keys}", *flags)
+    facts = report["environment"]
+    table = Table(options, name, (
+        f"{keys:,} keys, {facts['cache']} of cache, and {facts['rounds'].replace(' of ', ' rounds of ')}. "
+        f"RocksDB {facts['rocksdb']}, LMDB {facts['lmdb']}, SQLite {facts['sqlite']}.\nfsync: {facts['fsync']}."))
+    for row, source in rows.items():
+        for result in report["results"]:
+            if (result["workload"], result.get("batch")) == source:
+                rates = (result[f"keysPerSecond{suffix}"] for suffix in ("", "Min", "Max"))
+                table.set(row, result["engine"], with_spread(*rates))
+        for finding in report["summary"]:
+            for entry in finding["ranking"]["entries"] if finding["measure"] == source else []:
+                figures = (entry["estimate"][field] for field in ("value", "min", "max"))
+                table.set(row, entry["engine"], with_spread(*figures))
 
 
 def main() -> None:
@@ -15,49 +47,9 @@ def main() -> None:
     options = parse(parser)
     options.publish &= not options.quick
     keys, seconds = (2000, 0.05) if options.quick else (500_000, 1)
-    flags = [f"--work={WORKLOADS}", "--batch=1,32", f"--keys={keys}", f"--seconds={seconds}", "--rounds=4"]
-    rank(options, "engine-choice", keys, bench_engines(*flags, f"--html={options.output / 'engines.html'}"))
-    rank(options, "engine-hosts", keys, bench_engines("--cluster", f"--keys={keys}", f"--seconds={3 * seconds}"))
-    keys = min(keys, 100_000)
-    table = Table(
-        options, "engine-raw", f"Throughput relative to the library with {keys:,} keys; medians of 6 rounds.")
-    shares: dict[tuple[str, str], list[str]] = {}
-    for work, threads in [(SEQUENTIAL, 1), (CONCURRENT, 1), (CONCURRENT, 2)]:
-        flags = [f"--work={work}", f"--threads={threads}", f"--keys={keys}", f"--seconds={seconds / 5:.2f}"]
-        for result in bench_engines("--raw", "--batch=32", "--rounds=6", *flags)["results"]:
-            if "shareOfRaw" in result:
-                cell = (title(result) + (", 1 / 2 threads" if work == CONCURRENT else ""), result["engine"])
-                shares.setdefault(cell, []).append(f"{result['shareOfRaw']:.2f}")
-                table.set(*cell, " / ".join(shares[cell]))
-
-
-def rank(options: argparse.Namespace, name: str, keys: int, report: Result) -> None:
-    facts = report["environment"]
-    table = Table(
-        options, name,
-        f"{keys:,} keys, a cache size of {facts['cache']}, rounds: {facts['rounds']}. "
-        f"RocksDB {facts['rocksdb']}, LMDB {facts['lmdb']}, SQLite {facts['sqlite']}.\nfsync: {facts['fsync']}.")
-    engines = list(dict.fromkeys(result["engine"] for result in report["results"]))
-    shown = set()
-    for finding in report["summary"]:
-        workload = finding["workload"].replace(", 256 B", "")
-        row = f"{finding['measure']}, {finding['unit']} ({workload})"
-        estimates = {entry["engine"]: entry["estimate"] for entry in finding["ranking"]["entries"]}
-        for engine in engines:
-            table.set(row, engine, with_spread(*(estimates[engine][field] for field in ("value", "min", "max"))))
-        best = finding["ranking"]["best"]
-        table.set(row, "Best", ("tie: " if len(best) > 1 else "") + ", ".join(best))
-        if finding["unit"] == "keys/s":
-            shown.add(workload)
-    for result in report["results"]:
-        if title(result) not in shown and result["workload"] != "transfer":
-            rates = (result[f"keysPerSecond{suffix}"] for suffix in ("", "Min", "Max"))
-            table.set(f"Keys/s ({title(result)})", result["engine"], with_spread(*rates))
-
-
-def title(result: Result) -> str:
-    batch = f"batch {result['batch']}" if "batch" in result else None
-    return ", ".join(filter(None, [result["workload"], batch, result.get("durability")]))
+    fill(options, "engine-hosts", ON_HOSTS, keys, "--cluster", f"--seconds={3 * seconds}")
+    fill(options, "engine-choice", ALONE, keys, "--work=get,log-apply,ycsb-a", "--batch=1,32", f"--seconds={seconds}",
+         "--rounds=4")
 
 
 if __name__ == "__main__":
