@@ -289,7 +289,10 @@ extension World {
         let replay = try startReplay(plan, in: engine)
         do {
             try replay.run(plan, to: .time(plan.time)) { [archive, clusterID] in try archive.read($0, clusterID) }
-        } catch is LogReplay.ClockSkew {
+        } catch let skew as LogReplay.ClockSkew {
+            if expiries.lastUntrusted.isEmpty {
+                try violate("a restore to \(plan.time) blames the clocks of group \(skew.gid), which were correct")
+            }
             return report.earlyStops += 1
         }
         let (positions, early) = (replay.positions, Set(replay.earlyStops.map(\.gid)))
