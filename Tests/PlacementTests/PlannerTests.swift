@@ -238,6 +238,15 @@ import Testing
         #expect(cluster.registry == before && cluster.waits.contains("no leader"))
     }
 
+    @Test func electionOnRunningHostsIsReportedAsProgressAtFirst() {
+        var cluster = ModelCluster(hosts: 1, replicas: 1)
+        cluster.adjust = { status, _ in if status.gid == 100 { status.role = .candidate } }
+        cluster.run(1)
+        #expect(cluster.waits.isEmpty && cluster.activities.contains { $0.text == "electing a leader" })
+        cluster.run(60)
+        #expect(cluster.waits.contains("no leader"))
+    }
+
     @Test func groupWithAShardSurvivesADamagedMap() {
         var cluster = ModelCluster(hosts: 3)
         let before = cluster.registry[group: 100]

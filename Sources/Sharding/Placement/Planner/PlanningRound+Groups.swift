@@ -123,7 +123,7 @@ extension PlanningRound {
         let ready = groups.filter { group in
             planner.views[group.gid]?.healthy(group.members).count ?? 0 >= wanted && group.addresses.count == wanted
         }
-        for group in ready { note(group.name, "joining the shard map with the other new groups") }
+        for group in ready { note(group.name, "ready to receive shards") }
         guard ready.count == groups.count else { return true }
         for group in groups {
             plan.joining[group.gid] = group.addresses

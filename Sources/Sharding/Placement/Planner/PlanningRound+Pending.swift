@@ -39,10 +39,11 @@ extension PlanningRound {
             if let full = group.members.first(where: { $0.host.map(fullHosts.contains) == true }) {
                 return wait(group.name, "it has no leader; free disk space on \(place(of: full))")
             }
-            if group.restarting != nil,
+            // A restart is over before the election that follows it.
+            if group.restarting != nil || group.members.allSatisfy({ host(of: $0).map(isDown) == false }),
                 now < planner.unavailableSince[group.gid, default: 0] + planner.timing.hostTimeout
             {
-                return note(group.name, "electing a leader during a planned restart")
+                return note(group.name, "electing a leader")
             }
             return wait(group.name, "it has no leader; start a majority of its hosts, or see `flotilla health`")
         }
