@@ -56,7 +56,7 @@ NODE_ROUTES = ["GET /metrics", "GET /healthz", "GET /readyz"]
 ERAFT_PROGRAMS = ["shardctrlerserver", "shardctrlerclient", "shardkvserver", "shardkvclient", "dashboard-server"]
 # Their Codable types are messages between the processes of one build.
 PRIVATE_JSON = re.compile(
-    r"Server/Host/Backup|Simulator|flotilla-sim|Supervision|EngineBench/(Measuring|Running)|ReadProgress")
+    r"Server/Host/Backup|Simulator|flotilla-sim|Supervision|ReadProgress")
 
 
 def recorded() -> set[str]:

@@ -1,4 +1,5 @@
 import FlotillaCommandSupport
+import Keyspace
 import Testing
 
 @Suite struct ShardListTests {

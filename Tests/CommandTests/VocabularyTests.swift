@@ -1,6 +1,7 @@
 import ArgumentParser
 import FlotillaCommandSupport
 import FlotillaCommands
+import Keyspace
 import Testing
 
 @Suite struct VocabularyTests {

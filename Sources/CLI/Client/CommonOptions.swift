@@ -1,6 +1,7 @@
 package import ArgumentParser
 package import Client
 package import FlotillaCommandSupport
+package import FlotillaHost
 internal import FlotillaInspect
 internal import FlotillaSystem
 import FoundationEssentials
@@ -46,11 +47,13 @@ package struct ClusterOptions: ParsableArguments {
         return FlotillaClient(endpoints: addresses, options: options)
     }
 
-    package func makeController() -> ControllerClient {
-        ControllerClient(endpoints: addresses, deadline: deadline, security: security)
+    package var probe: ClusterProbe {
+        ClusterProbe(endpoints: addresses, deadline: deadline, security: security) { note($0) }
     }
 
-    package func makeStatusClient() -> StatusClient { StatusClient(security: security) }
+    package func makeController() -> ControllerClient { probe.makeController() }
+
+    package func makeStatusClient() -> StatusClient { probe.makeStatusClient() }
 }
 
 extension ClientError {

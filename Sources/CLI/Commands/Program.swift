@@ -4,6 +4,7 @@ package import Engines
 import FlotillaBackup
 import FlotillaClientCommands
 import FlotillaCommandSupport
+internal import FlotillaHost
 import FlotillaServer
 internal import FlotillaSystem
 import FlotillaTLS
@@ -92,6 +93,7 @@ package enum Program {
         case is OutputFailure, is InputFailure, is TLSError:
             ServerLog.report("\(error)")
             return Exit.failed.rawValue
+        case is ReportedRefusal: return Exit.failed.rawValue
         case is BackupError:
             note("flotilla: \(error)")
             return Exit.failed.rawValue

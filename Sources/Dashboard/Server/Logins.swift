@@ -60,7 +60,8 @@ final class Logins: Sendable {
         }
 
         guard let credentials = request.headers["authorization"].flatMap(Credentials.init(header:)) else {
-            throw APIError(.unauthenticated, "log in with a user name and password")
+            throw APIError(
+                .unauthenticated, "log in with a user name and password; `flotilla user passwd NAME` sets a password")
         }
         let session: Session =
             try sessions.withLock { $0[credentials] }

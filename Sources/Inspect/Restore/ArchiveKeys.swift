@@ -79,7 +79,7 @@ public final class ArchiveKeys {
         selectedShards = selected
         shards = try store.userShards().filter { selected?.contains($0.shard) != false }
         if let warning = archive.consistencyWarning { notes.append("the backup is inconsistent: \(warning)") }
-        if let selected { notes.append("restoring only shards \(ShardSelection.list(selected))") }
+        if let selected { notes.append("restoring only \(shardsText(selected))") }
         for shard in shards where shard.isFrozen {
             notes.append(
                 "\(shard.group.title) had frozen shard \(shard.shard) for a migration; reading the frozen copy")

@@ -9,6 +9,6 @@ package enum ShardSelection: Codable, Sendable, Equatable {
 
     /// A list that `--only-shard` accepts.
     package static func list(_ shards: some Collection<ShardID>) -> String {
-        shards.isEmpty ? "none" : shards.sorted().map { "\($0)" }.joined(separator: ",")
+        shards.isEmpty ? "none" : rangesText(shards)
     }
 }

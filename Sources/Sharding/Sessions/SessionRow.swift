@@ -262,7 +262,7 @@ public enum SessionLimits {
     public static let reservedForNodes: Int = 1_024
     /// A session that its client has closed is remembered for so long, or to its end.
     public static let closedLifetime: Milliseconds = 300_000
-    /// Bytes of a session's row in one shard: 4,000 answers of puts whose client has not said that it has them, fewer of
+    /// Bytes of a session's row in one shard: 2,000 answers of puts whose client has not said that it has them, fewer of
     /// appends. With `sessionsMax` it bounds what the sessions of a shard take: 128 MiB.
     public static let answerBytesMax = 8_192
     /// A larger result gets a row of its own. Before cluster version 4, that of a single native transaction is dropped.

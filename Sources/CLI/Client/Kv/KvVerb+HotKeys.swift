@@ -2,6 +2,7 @@ import ArgumentParser
 import Client
 import FlotillaCommandSupport
 internal import FlotillaDataModel
+internal import FlotillaHost
 import FlotillaInspectCommands
 internal import FlotillaSystem
 internal import Keyspace
@@ -25,7 +26,7 @@ extension KvVerb {
             let map = try await report { () throws(ClientError) in try await controller.query() }.map
             let nodes = await withTaskGroup(of: [AskedNode].self) { tasks in
                 for (gid, group) in map.groups {
-                    tasks.addTask { await cluster.nodeStatuses(group.addresses, gid: gid) }
+                    tasks.addTask { await cluster.probe.nodeStatuses(group.addresses, gid: gid) }
                 }
                 return await tasks.reduce(into: []) { $0 += $1 }
             }

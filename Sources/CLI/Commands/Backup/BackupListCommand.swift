@@ -2,6 +2,7 @@ import ArgumentParser
 import FlotillaBackup
 import FlotillaClientCommands
 internal import FlotillaCommandSupport
+internal import FlotillaHost
 import FlotillaPlacement
 import FlotillaSharding
 internal import FlotillaSystem
@@ -72,7 +73,7 @@ struct BackupListCommand: AsyncParsableCommand {
     @OptionGroup var cluster: ClusterOptions
 
     func run() async throws {
-        let finder = try await BackupFinder(place.value, cluster)
+        let finder = try await BackupFinder(place.value, cluster.probe)
         let runs = Dictionary(finder.scheduled) { $1 }
         var backups = finder.found.map(\.backup)
         for location in Set(runs.keys).subtracting(backups.map(\.location)) {

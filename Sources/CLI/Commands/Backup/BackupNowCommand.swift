@@ -53,7 +53,7 @@ struct BackupNowCommand: AsyncParsableCommand {
     }
 
     private func create(in target: BackupLocation, _ listing: HostListing) async throws -> StoredBackup {
-        let probes = await listing.ask(BackupTask(.probe, at: target), cluster)
+        let probes = await listing.ask(BackupTask(.probe, at: target), cluster.probe)
         guard let host = probes.first(where: { $0.response.problem == nil })?.host else {
             let cause = probes.first.map { "\($0.host): \($0.response.problem ?? "")" } ?? "no host responds"
             throw BackupError(TerminalText.line("cannot write to \(target): \(cause)"))

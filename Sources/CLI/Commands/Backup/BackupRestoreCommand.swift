@@ -74,7 +74,7 @@ struct BackupRestoreCommand: AsyncParsableCommand, RedisKeyCommand {
 
     func run() async throws {
         if onHost, let location = try place.value { return try await writeJSON(restore(location)) }
-        let finder = try await BackupFinder(place.value, cluster)
+        let finder = try await BackupFinder(place.value, cluster.probe)
         if let point = time.at { return try await restore(to: point, finder) }
         let found = try finder.newest()
         let location = found.backup.location
@@ -128,6 +128,7 @@ struct BackupRestoreCommand: AsyncParsableCommand, RedisKeyCommand {
         var text = "\(location) has no key"
         if let onlyPrefix { text += " with the prefix \"\(TerminalText.line(onlyPrefix))\"" }
         if redis.database.isStandalone { text += " in Redis database \(redis.database.number)" }
+        if shards.selection != .all { return BackupError("\(text) in the selected shards; select more of them") }
         return BackupError(
             "\(text); \(skipsRedisKeys(registry) ? "add --redis-db N for Redis keys, or " : "")"
                 + (time.at == nil ? "name an earlier backup from `flotilla backup list`" : "give another time"))

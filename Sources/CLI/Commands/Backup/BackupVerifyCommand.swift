@@ -30,7 +30,7 @@ struct BackupVerifyCommand: AsyncParsableCommand {
     @OptionGroup var cluster: ClusterOptions
 
     func run() async throws {
-        let finder = try await BackupFinder(place.value, cluster)
+        let finder = try await BackupFinder(place.value, cluster.probe)
         let found = try finder.newest()
         let location = found.backup.location
         let verdict = try await finder.verify(found)

@@ -78,10 +78,10 @@ struct ScheduleCommand: AsyncParsableCommand {
     }
 
     private func probe(_ target: BackupLocation, _ listing: HostListing) async throws {
-        var probes = await listing.ask(BackupTask(.probe, at: target), cluster)
+        var probes = await listing.ask(BackupTask(.probe, at: target), cluster.probe)
         // One host may just have opened its files to the others.
         if Set(probes.map { $0.response.problem == nil }).count > 1 {
-            probes = await listing.ask(BackupTask(.probe, at: target), cluster)
+            probes = await listing.ask(BackupTask(.probe, at: target), cluster.probe)
         }
         if let (host, response) = probes.first(where: { $0.response.problem != nil }) {
             throw BackupError(

@@ -3,6 +3,7 @@ import Client
 import Engines
 import FlotillaClientCommands
 import FlotillaCommandSupport
+internal import FlotillaHost
 import FlotillaSharding
 internal import FlotillaSystem
 import Keyspace
@@ -34,7 +35,7 @@ struct CheckCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client: StatusClient = cluster.makeStatusClient()
-        let survey: ClusterSurvey = try await ClusterSurvey(cluster, client)
+        let survey: ClusterSurvey = try await ClusterSurvey(cluster.probe, client)
         let groups: [GroupID] = Set(survey.upgrade.nodes.map(\.gid)).filter { $0 == gid ?? $0 }.sorted()
         if let gid, groups.isEmpty {
             throw ClientError(.failedPrecondition, "group \(gid) has not joined; see `flotilla group status`")

@@ -144,7 +144,7 @@ struct ControllerVerb: AsyncParsableCommand {
         @OptionGroup var cluster: ClusterOptions
 
         func run() async throws {
-            let nodes = await cluster.resolvedStatuses(cluster.addresses)
+            let nodes = await cluster.probe.resolvedStatuses(cluster.addresses)
             if cluster.format == .json {
                 try writeJSON(nodes.map(NodeOutput.init))
             } else {

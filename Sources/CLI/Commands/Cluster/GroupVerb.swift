@@ -3,6 +3,7 @@ import Client
 import Engines
 import FlotillaClientCommands
 import FlotillaCommandSupport
+internal import FlotillaHost
 import FlotillaServer
 internal import FlotillaSystem
 internal import Keyspace
@@ -83,7 +84,7 @@ struct GroupVerb: AsyncParsableCommand {
         func run() async throws {
             var nodes: [AskedNode] = []
             if let node {
-                nodes = await cluster.nodeStatuses([node], exact: exact)
+                nodes = await cluster.probe.nodeStatuses([node], exact: exact)
                 if nodes.first?.status?.engine == NodeStatus.gatewayEngine {
                     throw ClientError(
                         .invalidArgument, "\(node) is a host; give it as --endpoints to see all group nodes")
@@ -94,7 +95,7 @@ struct GroupVerb: AsyncParsableCommand {
                 noteHold(config)
                 for (found, group) in config.map.groups.sorted(by: { $0.key < $1.key }) where gid == nil || found == gid
                 {
-                    nodes += await cluster.nodeStatuses(group.addresses, gid: found, exact: exact)
+                    nodes += await cluster.probe.nodeStatuses(group.addresses, gid: found, exact: exact)
                 }
                 if let gid, config.map.groups[gid] == nil {
                     note("flotilla: there is no group \(gid); `controller query` lists the groups")
@@ -183,7 +184,7 @@ struct MemberVerb: AsyncParsableCommand {
                 note("flotilla: there is no group \(gid); `controller query` lists the groups")
                 throw Exit.notFound
             }
-            let nodes = await cluster.nodeStatuses(group.addresses)
+            let nodes = await cluster.probe.nodeStatuses(group.addresses)
             guard let found = nodes.first(where: { $0.status?.gid == gid && $0.status?.leaderID != nil }) else {
                 try nodes.throwRefusal()
                 note("flotilla: group \(gid) has no leader")

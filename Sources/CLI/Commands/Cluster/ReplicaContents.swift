@@ -1,4 +1,5 @@
 import FlotillaClientCommands
+internal import FlotillaHost
 import FlotillaSharding
 import Keyspace
 

@@ -42,7 +42,7 @@ struct SuccessorOption: ParsableArguments {
     var to: String?
 
     fileprivate func transfer(_ gid: GroupID?, via addresses: [String], _ cluster: ClusterOptions) async throws {
-        let nodes: [AskedNode] = await cluster.resolvedStatuses(addresses)
+        let nodes: [AskedNode] = await cluster.probe.resolvedStatuses(addresses)
         guard
             let status = nodes.compactMap({ $0.status }).filter({ !$0.leaderAddress.isEmpty }).max(by: {
                 $0.term < $1.term

@@ -57,7 +57,7 @@ struct HostCommand: AsyncParsableCommand {
         @OptionGroup var cluster: ClusterOptions
 
         func run() async throws {
-            let health = try await HealthSurvey(cluster: cluster).run()
+            let health = try await HealthSurvey(cluster: cluster.probe).run()
             if let error = health.observation.controllerError { throw ClientError(.unavailable, error) }
             guard let listing = health.observation.hosts else {
                 throw ClientError(.failedPrecondition, HostListing.absence)

@@ -47,6 +47,8 @@ struct InitCommand: AsyncParsableCommand {
         return request
     }
 
+    private var creation: ClusterCreation { ClusterCreation(cluster.probe, ifNeeded: ifNeeded) }
+
     func validate() throws {
         if let problem = request.settings().problem { throw ValidationError(problem + ".") }
         if let from {
@@ -75,7 +77,7 @@ struct InitCommand: AsyncParsableCommand {
         if enableAuth {
             note("if init is interrupted, finish with `flotilla user add NAME --role admin` and `flotilla auth enable`")
         }
-        let response = from != nil && request.from == nil ? nil : try await initialize(request)
+        let response = from != nil && request.from == nil ? nil : try await creation.initialize(request)
         let listing = try await waitUntilReady(after: response)
         guard response != nil else {
             // An earlier run may have been interrupted before this step.
@@ -97,9 +99,6 @@ struct InitCommand: AsyncParsableCommand {
         if adopt == nil { note("the cluster accepts requests") }
     }
 
-    /// Has the first endpoint that finds the target write the state at a point as a backup.
-    ///
-    /// Returns `nil` if --if-needed finds an existing cluster.
     private func replay(_ target: BackupLocation, to point: RestorePoint) async throws -> BackupLocation? {
         note("replaying the log to \(point.text)")
         // The host removes the replay's files when the request is cancelled.
@@ -108,42 +107,7 @@ struct InitCommand: AsyncParsableCommand {
             ProcessEnd.now(128 + number)
         }
         defer { signals.end() }
-        let deadline = ContinuousClock.now + .seconds(min(cluster.timeout, ArgumentLimits.waitSecondsMax))
-        var addresses = cluster.addresses[...]
-        while let address = addresses.first {
-            do {
-                let response = try await BackupTask(.replay(point), at: target).send(
-                    to: address, by: cluster.makeStatusClient())
-                if let problem = response.problem { throw BackupError(TerminalText.line("\(address): \(problem)")) }
-                for text in response.notes ?? [] { note(TerminalText.line(text)) }
-                if let backup = response.backups?.first { return backup.location }
-                addresses.removeFirst()
-            } catch let error as ClientError {
-                if ifNeeded, InitSurvey.isAlreadyInitialized(error.message) { return nil }
-                guard error.code == .unavailable, .now < deadline else { throw error }
-                try await Task.sleep(for: .milliseconds(200))
-            }
-        }
-        throw BackupError(
-            "no host in --endpoints finds a backup at \(target); give a schedule's target, and a host that can read it")
-    }
-
-    /// Returns `nil` if --if-needed finds an existing cluster.
-    private func initialize(_ request: InitRequest) async throws -> InitResponse? {
-        let client = cluster.makeStatusClient()
-        let timeout = Duration.seconds(min(cluster.timeout, ArgumentLimits.waitSecondsMax))
-        let deadline = ContinuousClock.now + timeout
-        while true {
-            do {
-                return try await client.initialize(
-                    request, at: cluster.addresses[0],
-                    timeout: from == nil ? max(timeout, .seconds(30)) : BackupWorker.timeLimit)
-            } catch let error as ClientError {
-                if ifNeeded, InitSurvey.isAlreadyInitialized(error.message) { return nil }
-                guard error.code == .unavailable, .now < deadline else { throw error }
-            }
-            try await Task.sleep(for: .milliseconds(200))
-        }
+        return try await creation.replay(target, to: point)
     }
 
     private func waitUntilReady(after response: InitResponse?) async throws -> HostListing {
@@ -163,14 +127,7 @@ struct InitCommand: AsyncParsableCommand {
     }
 
     private func enableAuthentication() async throws {
-        let controller = cluster.makeController()
-        let status = try await controller.authStatus()
-        guard !status.isEnabled else { return }
-        let user = status.rights.user
-        let exists = try await controller.usersAndRoles().users.contains { $0.name == user }
-        _ = try await controller.change(
-            exists ? .grantRoles(user: user, ["admin"]) : .addUser(user, password: [], roles: ["admin"]))
-        _ = try await controller.change(.enable(force: false))
+        guard let user = try await creation.enableAuthentication() else { return }
         note("authentication is enabled, and \(user) is an admin")
     }
 }

@@ -148,8 +148,3 @@ struct MoveCommand: AsyncParsableCommand, ControllerChange {
         }
     }
 }
-
-/// "shard 5", or "shards 0-7,12".
-func shardsText(_ shards: some Collection<ShardID>) -> String {
-    "shard\(shards.count == 1 ? "" : "s") \(rangesText(shards))"
-}

@@ -2,6 +2,7 @@ import ArgumentParser
 import Client
 import FlotillaClientCommands
 import FlotillaCommandSupport
+internal import FlotillaHost
 internal import FlotillaSystem
 internal import Keyspace
 
@@ -23,7 +24,7 @@ extension ControllerVerb {
             let config = try await report { () throws(ClientError) in try await client.query() }
             let nodes = await withTaskGroup(of: [AskedNode].self) { tasks in
                 for (gid, group) in config.map.groups {
-                    tasks.addTask { await cluster.nodeStatuses(group.addresses, gid: gid) }
+                    tasks.addTask { await cluster.probe.nodeStatuses(group.addresses, gid: gid) }
                 }
                 return await tasks.reduce(into: []) { $0 += $1 }
             }

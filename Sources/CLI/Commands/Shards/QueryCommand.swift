@@ -23,7 +23,7 @@ struct QueryCommand: AsyncParsableCommand {
         if byShard { return try StandardOutput.write(configText(config)) }
         let map = config.map
         let locations = await GroupLocations(map, asking: number == nil ? Array(map.groups.keys) : [], cluster, client)
-        let heading = "config \(map.number), \(counted(map.shardCount, "shard"))\n"
+        let heading = "shard map: config \(map.number), \(counted(map.shardCount, "shard"))\n"
         try StandardOutput.write(heading + table(map, locations) + remarks(config).map { $0 + "\n" }.joined())
     }
 

@@ -122,7 +122,7 @@ extension ControllerVerb {
         private func look(_ map: ShardMap) async throws -> [NodeStatus] {
             var nodes: [NodeStatus] = []
             for (gid, group) in map.groups.sorted(by: { $0.key < $1.key }) {
-                let asked = await cluster.nodeStatuses(group.addresses, gid: gid)
+                let asked = await cluster.probe.nodeStatuses(group.addresses, gid: gid)
                 let found = asked.compactMap(\.status).filter { $0.gid == gid }
                 guard found.contains(where: { $0.role == .leader }) else {
                     try asked.throwRefusal()

@@ -2,6 +2,7 @@ import ArgumentParser
 import Client
 import FlotillaClientCommands
 import FlotillaCommandSupport
+internal import FlotillaHost
 import FlotillaPlacement
 import FlotillaSharding
 internal import FlotillaSystem
@@ -41,8 +42,8 @@ struct HealthCommand: AsyncParsableCommand {
     func validate() throws { if let canStop { try requireAddress(canStop, "--can-stop") } }
 
     func run() async throws {
-        let health = try await HealthSurvey(cluster: cluster).run()
-        let (groups, map, hosts) = (health.groups, health.observation.map, health.observation.hosts)
+        let health = try await HealthSurvey(cluster: cluster.probe).run()
+        let (groups, map) = (health.groups, health.observation.map)
         var report = Report(
             healthy: health.isHealthy,
             groups: groups.map {
@@ -52,65 +53,12 @@ struct HealthCommand: AsyncParsableCommand {
             problems: health.problems.filter { $0.severity != .warning },
             warnings: health.problems.filter { $0.severity == .warning })
         if let canStop {
-            report.reason =
-                map == nil ? "the controller is unavailable" : try await refusalToStop(canStop, groups, hosts)
+            report.reason = try await cluster.probe.refusalToStop(canStop, health)
             report.canStop = report.reason == nil
         }
         try cluster.format == .json
             ? writeJSON(report) : StandardOutput.write(TerminalText.escape(Array(text(report).utf8), keepsLines: true))
         guard report.canStop ?? report.healthy else { throw map == nil ? Exit.unavailable : Exit.failed }
-    }
-
-    private func refusalToStop(_ address: String, _ groups: [GroupHealth], _ hosts: HostListing?) async throws
-        -> String?
-    {
-        if let host = hosts?.host(at: address) { return await refusalToStop(host, groups) }
-        if let group = groups.first(where: { $0.members.contains { $0.address == address } }) {
-            return await refusalToStop(address, in: group)
-        }
-        // The cluster may know it under another name.
-        let status = await cluster.nodeStatuses([address]).first?.status
-        if let status, status.clusterID == hosts?.registry.clusterID, let host = hosts?.host(at: status.address) {
-            return await refusalToStop(host, groups)
-        }
-        if let status,
-            let group = groups.first(where: { $0.gid == status.gid }),
-            let member = group.members.first(where: {
-                $0.status?.id == status.id && $0.status?.clusterID == status.clusterID
-            })
-        {
-            return await refusalToStop(member.address, in: group)
-        }
-        let commands = (hosts == nil ? "" : "`host list`, ") + "`group status` and `controller status`"
-        note("flotilla: \(address) is not a member of this cluster; \(commands) list the addresses")
-        throw Exit.notFound
-    }
-
-    private func refusalToStop(_ host: HostOverview.Host, _ groups: [GroupHealth]) async -> String? {
-        let addresses = Set(host.replicas.map(\.address))
-        for group in groups {
-            if group.readyMembers.count(where: { addresses.contains($0.address) }) > 1 {
-                return "it has two members of \(group.name) until placement has removed one"
-            }
-            for member in group.members where addresses.contains(member.address) {
-                if let refusal = await refusalToStop(member.address, in: group) { return refusal }
-            }
-        }
-        let gateway = await cluster.nodeStatuses([host.address]).first
-        return gateway?.status == nil ? gateway?.refusal : await restartProblem(at: host.address)
-    }
-
-    private func refusalToStop(_ address: String, in group: GroupHealth) async -> String? {
-        if let refusal = group.refusalToStop(address) { return refusal }
-        guard group.members.contains(where: { $0.address == address && $0.status != nil }) else { return nil }
-        return await restartProblem(at: address)
-    }
-
-    private func restartProblem(at address: String) async -> String? {
-        do throws(ClientError) {
-            let problem = try await cluster.makeStatusClient().restartProblem(at: address)
-            return problem.map { "it could not restart with its current files: \($0)" }
-        } catch { return "its files could not be checked: \(error.message)" }
     }
 
     private func text(_ report: Report) -> String {
@@ -130,4 +78,8 @@ struct HealthCommand: AsyncParsableCommand {
         }
         return text
     }
+}
+
+extension HealthProblem {
+    var text: String { "\(severity.rawValue): \(subject): \(problem)\n  remedy: \(remedy)\n" }
 }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Client
 import FlotillaClientCommands
+internal import FlotillaHost
 internal import FlotillaSystem
 import FoundationEssentials
 internal import Keyspace

@@ -2,6 +2,7 @@ import ArgumentParser
 import Client
 import FlotillaClientCommands
 import FlotillaCommandSupport
+internal import FlotillaHost
 import FlotillaPlacement
 import FlotillaSharding
 internal import FlotillaSystem
@@ -19,7 +20,7 @@ struct StatusCommand: AsyncParsableCommand {
     @OptionGroup var cluster: ClusterOptions
 
     func run() async throws {
-        let (health, census) = try await HealthSurvey(cluster: cluster).runOrAskHosts(
+        let (health, census) = try await HealthSurvey(cluster: cluster.probe).runOrAskHosts(
             waitsForQuorum: cluster.timeout > ClusterOptions.defaultTimeout)
         let observation = health.observation
         let isSilent = health.groups.flatMap(\.members).allSatisfy { $0.status == nil }

@@ -2,6 +2,7 @@ import ArgumentParser
 import Client
 import FlotillaClientCommands
 import FlotillaCommandSupport
+internal import FlotillaHost
 import FlotillaSharding
 internal import FlotillaSystem
 import Keyspace
@@ -18,12 +19,17 @@ struct UpgradeCommand: AsyncParsableCommand {
 
     struct Status: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
-            commandName: "status", abstract: "Print the cluster version and each replica's build.")
+            commandName: "status", abstract: "Print the cluster version and each replica's build.",
+            discussion: """
+                OLDEST and NEWEST are the cluster versions that the build supports. ACTIVE is the version in use. \
+                Only a build that supports PREPARED can open the replica's directory.
+                """)
 
         @OptionGroup var cluster: ClusterOptions
 
         func run() async throws {
-            let output: UpgradeOutput = UpgradeOutput(try await ClusterSurvey(cluster, cluster.makeStatusClient()))
+            let output: UpgradeOutput = UpgradeOutput(
+                try await ClusterSurvey(cluster.probe, cluster.makeStatusClient()))
             if cluster.format == .json { return try writeJSON(output) }
             try StandardOutput.writeLine(output.table + output.summary)
             for protection in output.inactiveProtections {
@@ -48,8 +54,8 @@ struct UpgradeCommand: AsyncParsableCommand {
             let client: StatusClient = cluster.makeStatusClient()
             let deadline: ContinuousClock.Instant = .now + .seconds(cluster.timeout)
             while true {
-                let survey: ClusterSurvey = try await ClusterSurvey(cluster, client)
-                guard let remaining = try await advance(survey, client) else {
+                let survey: ClusterSurvey = try await ClusterSurvey(cluster.probe, client)
+                guard let remaining = try await survey.advanceFinalization(client, progress: { note($0) }) else {
                     let output: UpgradeOutput = UpgradeOutput(survey)
                     return try cluster.format == .json ? writeJSON(output) : StandardOutput.writeLine(output.summary)
                 }
@@ -58,38 +64,6 @@ struct UpgradeCommand: AsyncParsableCommand {
                     throw Exit.outcomeUnknown
                 }
                 try await Task.sleep(for: Self.pollInterval)
-            }
-        }
-
-        /// Takes the next step. Returns the work that remains, or `nil` if there is none.
-        private func advance(_ survey: ClusterSurvey, _ client: StatusClient) async throws(ClientError) -> String? {
-            let target: ClusterVersion = survey.upgrade.target
-            do throws(ClientError) {
-                switch survey.upgrade.next {
-                case .done: return nil
-                case .blocked(let nodes):
-                    throw ClientError(
-                        .failedPrecondition,
-                        "cannot finalize cluster version \(target); start, upgrade or remove these nodes:"
-                            + nodes.blockerLines)
-                case .prepare(let nodes):
-                    // Phase 2 would fail, and rollback would already be impossible.
-                    if let alarm = survey.statuses.values.lazy.flatMap(\.alarms).first {
-                        throw ClientError(.failedPrecondition, "cannot finalize during an alarm: \(alarm.message)")
-                    }
-                    note("phase 1: raising the directory format of \(counted(nodes.count, "node"))")
-                    for node in nodes { try await client.prepare(target, of: survey.party(node.gid), at: node.address) }
-                    return "version \(target) is not active yet"
-                case .activate:
-                    try await client.activate(target, of: survey.party(.controller), at: try survey.controllerLeader())
-                    note("phase 2: version \(target) is active in the controller; waiting for the groups")
-                    return "the groups have not activated version \(target) yet"
-                case .wait(let nodes):
-                    return "version \(target) is not active yet on \(nodes.map(\.address).joined(separator: ", "))"
-                }
-            } catch {
-                guard error.code == .unavailable || error.code == .outcomeUnknown else { throw error }
-                return error.message
             }
         }
     }
@@ -105,7 +79,7 @@ struct UpgradeCommand: AsyncParsableCommand {
 
         func run() async throws {
             let client: StatusClient = cluster.makeStatusClient()
-            let leader: String = try await ClusterSurvey(cluster, client).controllerLeader()
+            let leader: String = try await ClusterSurvey(cluster.probe, client).controllerLeader()
             let number: UInt64 = try await client.rebuildMap(lost: lost, at: leader)
             if cluster.format == .json { return try writeJSON(["config": number]) }
             try StandardOutput.writeLine("OK, config \(number)")

@@ -65,7 +65,10 @@ struct StoreSummary {
     }
 
     private func ttls(_ summary: KeySummary) -> String? {
-        list(summary.ttls.filter { $0.keys > 0 }.map { "\($0.ttl): \($0.keys)" })
+        list(
+            summary.ttls.filter { $0.keys > 0 }.map {
+                "\($0.ttl == "none" ? "no TTL" : $0.ttl): \(counted($0.keys, "key"))"
+            })
     }
 
     private func shards(_ summary: KeySummary) -> String? {

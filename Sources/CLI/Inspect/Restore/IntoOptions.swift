@@ -125,11 +125,11 @@ package struct IntoOptions: ParsableArguments {
 
     static func text(_ summary: IntoSummary, _ request: IntoRequest, _ seconds: Double) -> String {
         let place = request.prefix.isEmpty ? "in place" : "under \"\(BytesText.escaped(request.prefix))\""
-        var text = "\(request.archive): \(counted(summary.keys, "key")), \(humanBytes(summary.bytes)), are in cluster "
-        text += "\(summary.clusterId) \(place)"
+        var text = "\(request.archive): restored \(counted(summary.keys, "key")) (\(humanBytes(summary.bytes)))"
+        text += " into cluster \(summary.clusterId) \(place)"
         if request.database.isStandalone { text += " in Redis database \(request.database.number)" }
         if request.existing == .keep { text += "; \(summary.kept) of them already existed and kept their values" }
         if summary.expired > 0 { text += "; \(summary.expired) of them have expired" }
-        return text + "; \(decimal(seconds, 1)) s\(summary.wasResumed ? " since it went on" : "")"
+        return text + "; \(decimal(seconds, 1)) s\(summary.wasResumed ? " since it resumed" : "")"
     }
 }

@@ -41,4 +41,9 @@ package enum TerminalText {
         let digits = Array("0123456789abcdef".utf8)
         return [UInt8(ascii: "\\"), UInt8(ascii: "x"), digits[Int(byte >> 4)], digits[Int(byte & 15)]]
     }
+
+    /// For a message that quotes a host or a storage server.
+    package static func line(_ text: String) -> String {
+        String(decoding: escape(Array(text.utf8), keepsLines: false), as: UTF8.self)
+    }
 }

@@ -1,53 +1,29 @@
-import ArgumentParser
-import Client
-import FlotillaBackup
-import FlotillaClientCommands
-import FlotillaCommandSupport
-import FlotillaHost
-import FlotillaPlacement
+package import Client
+package import FlotillaBackup
+package import FlotillaPlacement
 internal import FlotillaSystem
-import FlotillaTransfer
-import FoundationEssentials
-import Keyspace
-
-/// The optional location of `backup list`, `verify` and `restore`.
-struct BackupLocationArgument: ParsableArguments {
-    @Argument(help: "A backup or a target, as a path or an s3:// URL (default: the schedule's target).")
-    private var location: String?
-
-    var value: BackupLocation? {
-        get throws {
-            try location.map { text in
-                let isPath = !text.isEmpty && !text.contains("://") && !text.lowercased().hasPrefix("s3:")
-                return try BackupLocation(
-                    isPath ? URL(fileURLWithPath: ArgumentText.plain(text)).standardized.path : text, option: "LOCATION"
-                )
-            }
-        }
-    }
-
-    func validate() throws { _ = try value }
-}
+internal import FlotillaTransfer
+internal import Keyspace
 
 /// The backups at one location, as this machine and the hosts list them.
-struct BackupFinder {
-    struct Found {
-        var backup: StoredBackup
+package struct BackupFinder {
+    package struct Found {
+        package var backup: StoredBackup
         /// The address of a host that can read it; `nil` for this machine.
-        var host: String?
+        package var host: String?
     }
 
     /// With a location, the commands also work without a cluster.
     private static let optionalClusterTimeout: Duration = .seconds(2)
 
-    let location: BackupLocation
+    package let location: BackupLocation
     /// Oldest first within each cluster.
-    private(set) var found: [Found] = []
-    private(set) var registry: HostRegistry?
-    private let cluster: ClusterOptions
+    package private(set) var found: [Found] = []
+    package private(set) var registry: HostRegistry?
+    private let cluster: ClusterProbe
     private let isDefault: Bool
 
-    init(_ given: BackupLocation?, _ cluster: ClusterOptions) async throws {
+    package init(_ given: BackupLocation?, _ cluster: ClusterProbe) async throws {
         (self.cluster, isDefault) = (cluster, given == nil)
         var (problems, isListed, listing) = ([String](), false, HostListing?.none)
         if let given {
@@ -88,11 +64,11 @@ struct BackupFinder {
             throw BackupError(
                 "cannot list \(location): \(problems.first ?? "no host responds; they need release 0.4.0 or later")")
         }
-        for problem in problems { note(TerminalText.line("warning: \(problem)")) }
+        for problem in problems { cluster.warn(TerminalText.line("warning: \(problem)")) }
         found.sort { Self.order(of: $0.backup.location) < Self.order(of: $1.backup.location) }
     }
 
-    static func order(of location: BackupLocation) -> (String, UInt64) {
+    package static func order(of location: BackupLocation) -> (String, UInt64) {
         ((try? location.parent())?.description ?? "", BackupLayout.number(of: location.name) ?? 0)
     }
 
@@ -104,7 +80,7 @@ struct BackupFinder {
     }
 
     /// The schedule's backups at or below the location.
-    var scheduled: [(location: BackupLocation, run: BackupSchedule.Run)] {
+    package var scheduled: [(location: BackupLocation, run: BackupSchedule.Run)] {
         (registry?.backup?.backups ?? []).compactMap { run in
             guard let place = try? registry?.location(of: run), "\(place)/".hasPrefix("\(location)/") else {
                 return nil
@@ -116,7 +92,7 @@ struct BackupFinder {
     /// The named backup, or the newest of this cluster. It never falls back to an older one.
     ///
     /// - Parameter mayBeMissing: takes the newest that has its files instead.
-    func newest(mayBeMissing: Bool = false) throws -> Found {
+    package func newest(mayBeMissing: Bool = false) throws -> Found {
         let (found, scheduled) = mayBeMissing ? (found.filter(\.backup.hasFiles), []) : (found, scheduled)
         let own = found.filter { (try? $0.backup.location.parent())?.name == registry?.backupDirectoryName }
         if isDefault, own.isEmpty, scheduled.isEmpty,
@@ -143,7 +119,7 @@ struct BackupFinder {
     }
 
     /// Reads the backup from its target, and records the result in the schedule.
-    func verify(_ found: Found) async throws -> BackupVerdict {
+    package func verify(_ found: Found) async throws -> BackupVerdict {
         let location = found.backup.location
         // A host takes its own lease. Without one, the worst outcome is a report of missing files.
         let lease = found.host == nil ? try? ReaderLease.take(on: location.description) : nil
@@ -157,13 +133,13 @@ struct BackupFinder {
             do {
                 try await cluster.makeController().change(
                     .backup(.readBack(number: run.number, id: nil, damage: verdict.damage)))
-            } catch { note("warning: the schedule has not recorded the result: \(error.message)") }
+            } catch { cluster.warn("warning: the schedule has not recorded the result: \(error.message)") }
         }
         return verdict
     }
 
     /// The archived logs beside these backups, each read where its newest backup was found.
-    func logs(beside backups: [Found], verifies: Bool) async throws -> [LogReport] {
+    package func logs(beside backups: [Found], verifies: Bool) async throws -> [LogReport] {
         let readers = try Dictionary(backups.map { (try $0.backup.location.parent(), $0.host) }) { $1 }
         var reports: [LogReport] = []
         for (directory, host) in readers.sorted(by: { $0.key.description < $1.key.description })
@@ -179,14 +155,14 @@ struct BackupFinder {
             } catch let error as ClientError where error.code == .invalidArgument {
                 // The host runs a release without an archived log.
             } catch  where !verifies {
-                note(TerminalText.line("warning: cannot read the archived log in \(directory): \(error)"))
+                cluster.warn(TerminalText.line("warning: cannot read the archived log in \(directory): \(error)"))
             }
         }
         return reports.filter { $0.segments > 0 }
     }
 
     /// Runs a task on one host.
-    func run(_ action: BackupTask.Action, on host: String, at location: BackupLocation) async throws
+    package func run(_ action: BackupTask.Action, on host: String, at location: BackupLocation) async throws
         -> BackupTask.Response
     {
         let response = try await BackupTask(action, at: location).send(to: host, by: cluster.makeStatusClient())
@@ -196,19 +172,23 @@ struct BackupFinder {
 }
 
 extension ControllerClient {
-    func managedHosts() async throws(ClientError) -> HostListing {
+    package func managedHosts() async throws(ClientError) -> HostListing {
         if let listing = try await hosts() { return listing }
         throw ClientError(
             .failedPrecondition,
-            "scheduled backups need hosts that run `flotilla start`; use `flotilla backup create` for this cluster")
+            "scheduled backups need hosts that run `flotilla start`; use `flotilla backup create --out DIR` instead")
     }
 }
 
 extension HostListing {
-    var runningHosts: [String] { overview.hosts.filter { $0.status != .down && $0.status != .dead }.map(\.address) }
+    package var runningHosts: [String] {
+        overview.hosts.filter { $0.status != .down && $0.status != .dead }.map(\.address)
+    }
 
     /// Sends a task to every running host, and leaves out those that do not respond.
-    func ask(_ task: BackupTask, _ cluster: ClusterOptions) async -> [(host: String, response: BackupTask.Response)] {
+    package func ask(_ task: BackupTask, _ cluster: ClusterProbe) async -> [(
+        host: String, response: BackupTask.Response
+    )] {
         let client = cluster.makeStatusClient()
         let responses = await runningHosts.concurrentMap { host -> (String, BackupTask.Response)? in
             do { return (host, try await task.send(to: host, by: client)) } catch let error as ClientError
@@ -218,12 +198,5 @@ extension HostListing {
             } catch { return nil }
         }
         return responses.compactMap(\.self).sorted { $0.0 < $1.0 }
-    }
-}
-
-extension TerminalText {
-    /// For a message that quotes a host or a storage server.
-    static func line(_ text: String) -> String {
-        String(decoding: escape(Array(text.utf8), keepsLines: false), as: UTF8.self)
     }
 }

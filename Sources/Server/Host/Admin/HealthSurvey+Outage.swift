@@ -1,10 +1,8 @@
-import Client
-import FlotillaClientCommands
-import FlotillaHost
-import FlotillaPlacement
-import FlotillaSharding
-import FlotillaTransfer
-import Keyspace
+internal import Client
+package import FlotillaPlacement
+internal import FlotillaSharding
+internal import FlotillaTransfer
+internal import Keyspace
 
 extension HealthSurvey {
     /// A working controller responds within this time, so that the hosts are not asked.
@@ -14,7 +12,7 @@ extension HealthSurvey {
     /// Like `run`, but without a controller it reports what the reachable hosts know.
     ///
     /// - Parameter waitsForQuorum: waits for the controller until the timeout, even if most of its replicas are down.
-    func runOrAskHosts(waitsForQuorum: Bool) async throws -> (health: ClusterHealth, census: HostCensus?) {
+    package func runOrAskHosts(waitsForQuorum: Bool) async throws -> (health: ClusterHealth, census: HostCensus?) {
         let controller = Task { try await observeController() }
         let outage = Task { () -> HostCensus? in
             guard !waitsForQuorum, (try? await Task.sleep(for: Self.headStart)) != nil,

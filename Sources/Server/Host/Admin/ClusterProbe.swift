@@ -1,6 +1,4 @@
-internal import ArgumentParser
-import Client
-import FlotillaCommandSupport
+package import Client
 internal import FlotillaSystem
 package import FoundationEssentials
 package import Keyspace
@@ -18,14 +16,35 @@ package struct AskedNode {
     package var failure: String?
 }
 
+/// A node has refused a request, and `ClusterProbe.warn` has received the cause.
+package struct ReportedRefusal: Error {}
+
 extension [AskedNode] {
-    /// Ends the command if a node refused it. `nodeStatuses` has printed the cause.
     package func throwRefusal() throws {
-        if contains(where: { $0.refusal != nil }) { throw Exit.failed }
+        if contains(where: { $0.refusal != nil }) { throw ReportedRefusal() }
     }
 }
 
-extension ClusterOptions {
+/// Queries the replicas and hosts of a running cluster.
+package struct ClusterProbe: Sendable {
+    let addresses: [String]
+    let deadline: Duration
+    let security: ClientSecurity
+    /// Receives a line about each problem that does not end the query.
+    let warn: @Sendable (String) -> Void
+
+    package init(
+        endpoints: [String], deadline: Duration, security: ClientSecurity, warn: @escaping @Sendable (String) -> Void
+    ) {
+        (addresses, self.deadline, self.security, self.warn) = (endpoints, deadline, security, warn)
+    }
+
+    package func makeController() -> ControllerClient {
+        ControllerClient(endpoints: addresses, deadline: deadline, security: security)
+    }
+
+    package func makeStatusClient() -> StatusClient { StatusClient(security: security) }
+
     /// The nodes at these addresses. The addresses of managed hosts stand for all members of their controller.
     package func resolvedStatuses(_ addresses: [String], gid: GroupID = .controller) async -> [AskedNode] {
         let nodes = await nodeStatuses(addresses, gid: gid)
@@ -36,7 +55,7 @@ extension ClusterOptions {
         return await nodeStatuses(controllers)
     }
 
-    /// Prints refusals, because the node would otherwise just look offline.
+    /// Warns of refusals, because the node would otherwise just look offline.
     package func nodeStatuses(_ addresses: [String], gid: GroupID = .controller, exact: Bool = false) async
         -> [AskedNode]
     {
@@ -56,7 +75,7 @@ extension ClusterOptions {
             }
             var nodes: [AskedNode] = []
             for await node in group { nodes.append(node) }
-            for refusal in Set(nodes.compactMap { $0.refusal }).sorted() { note("flotilla: " + refusal) }
+            for refusal in Set(nodes.compactMap { $0.refusal }).sorted() { warn("flotilla: " + refusal) }
             return nodes.sorted { ($0.gid, $0.number) < ($1.gid, $1.number) }
         }
     }

@@ -1,16 +1,15 @@
-import Client
-import FlotillaClientCommands
-import FlotillaSharding
-import Keyspace
+package import Client
+package import FlotillaSharding
+package import Keyspace
 
 /// Queries every member of the controller and of all joined groups for its versions.
-struct ClusterSurvey {
-    let clusterID: [UInt8]
-    let upgrade: UpgradeSurvey
+package struct ClusterSurvey {
+    package let clusterID: [UInt8]
+    package let upgrade: UpgradeSurvey
     /// By address; unreachable nodes are absent.
-    let statuses: [String: NodeStatus]
+    package let statuses: [String: NodeStatus]
 
-    init(_ cluster: ClusterOptions, _ client: StatusClient) async throws(ClientError) {
+    package init(_ cluster: ClusterProbe, _ client: StatusClient) async throws(ClientError) {
         let controller: ControllerClient = cluster.makeController()
         let map: ShardMap = try await controller.query().map
         var groups: [GroupID: [String]] = map.groups.mapValues(\.addresses)
@@ -33,7 +32,7 @@ struct ClusterSurvey {
     }
 
     /// The group's own membership counts: the shard map and `--endpoints` may be incomplete or out of date.
-    static func members(of gid: GroupID, at addresses: [String], clusterID: [UInt8], _ cluster: ClusterOptions)
+    package static func members(of gid: GroupID, at addresses: [String], clusterID: [UInt8], _ cluster: ClusterProbe)
         async -> [AskedNode]
     {
         func query(_ addresses: [String]) async -> [AskedNode] {
@@ -49,23 +48,13 @@ struct ClusterSurvey {
         return members.isEmpty || members == listed.map(\.address) ? listed : await query(members)
     }
 
-    func party(_ gid: GroupID) -> Party { Party(clusterID: clusterID, gid: gid, identity: []) }
+    package func party(_ gid: GroupID) -> Party { Party(clusterID: clusterID, gid: gid, identity: []) }
 
-    func controllerLeader() throws(ClientError) -> String {
+    package func controllerLeader() throws(ClientError) -> String {
         let leaders: [String: NodeStatus] = statuses.filter { $1.gid == .controller && $1.role == .leader }
         guard let leader = leaders.max(by: { $0.value.term < $1.value.term }) else {
             throw ClientError(.unavailable, "the controller has no leader; see `flotilla controller status`")
         }
         return leader.key
-    }
-}
-
-extension [UpgradeSurvey.Node] {
-    /// One indented line for each node that blocks finalization.
-    var blockerLines: String {
-        map { node in
-            let group: String = node.gid == .controller ? "controller" : "group \(node.gid)"
-            return "\n  \(node.address) (\(group)) " + (node.versions.map { "runs \($0.build)" } ?? "is unreachable")
-        }.joined()
     }
 }

@@ -1,20 +1,20 @@
-import Client
-import FlotillaClientCommands
-import FlotillaHost
-import FlotillaPlacement
-import FlotillaServer
-import FlotillaSharding
-import FlotillaTransfer
-import Keyspace
+internal import Client
+package import FlotillaPlacement
+internal import FlotillaServer
+internal import FlotillaSharding
+internal import FlotillaTransfer
+internal import Keyspace
 
 /// Collects the observations for `ClusterHealth`.
-struct HealthSurvey {
+package struct HealthSurvey: Sendable {
     /// Followers get this long to reach the commit index of the first sample.
     private static let catchUpTime: Duration = .seconds(1)
 
-    let cluster: ClusterOptions
+    let cluster: ClusterProbe
 
-    func run() async throws -> ClusterHealth { try await complete(observeController()) }
+    package init(cluster: ClusterProbe) { self.cluster = cluster }
+
+    package func run() async throws -> ClusterHealth { try await complete(observeController()) }
 
     /// Adds the replicas' statuses to the controller's part of an observation.
     func complete(_ partial: HealthObservation) async throws -> ClusterHealth {
@@ -79,8 +79,4 @@ struct HealthSurvey {
         guard let clusterID else { return await cluster.resolvedStatuses(addresses) }
         return await ClusterSurvey.members(of: gid, at: addresses, clusterID: clusterID, cluster)
     }
-}
-
-extension HealthProblem {
-    var text: String { "\(severity.rawValue): \(subject): \(problem)\n  remedy: \(remedy)\n" }
 }
