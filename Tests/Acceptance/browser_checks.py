@@ -90,7 +90,7 @@ def a_browser_sees_a_leader_die_and_another_take_over(engine):
             require(event["nodeId"] != leader.number, f"{event}")
             page.has("#panel", event["text"])
             leader.start()
-            page.has("#panel", f"node {leader.number} of group 100")
+            page.has("#panel", f"replica {leader.number} of group 100")
             dashboard.wait("the node to be back", lambda state: state["metrics"]["healthyNodes"] == 9)
             page.browser.wait_for(f"!document.querySelector('#banners').innerText.includes({leader.address!r})", 60)
             require(page.browser.evaluate("performance.timeOrigin") == loaded, "the page was loaded again")

@@ -539,7 +539,7 @@ def another_server_takes_over(browser):
         port = fixture.server.server_address[1]
         open_page(browser, fixture.url, "events")
         fixture.cluster.lose_node(100, 1)
-        has(browser, "table", "node 1 of group 100 doesn't answer")
+        has(browser, "table", "replica 1 of group 100 doesn't answer")
         for _ in range(20):
             fixture.cluster.update()
         drawn(browser, fixture.cluster)
@@ -628,7 +628,7 @@ def lost_node_and_controller_are_shown(browser):
         open_page(browser, fixture.url, "overview")
         has(browser, ".well", "The cluster is healthy")
         cluster.lose_node(101, 2)
-        has(browser, "#banners", "node 2 of group 101 since")
+        has(browser, "#banners", "replica 2 of group 101 since")
         has(browser, "#banners", "no node answers at 10.0.101.3:50163")
         has(browser, ".problems", "critical: group 101: no leader")
         has(browser, ".problems", "Remedy: start <b>it</b>")
@@ -657,7 +657,7 @@ def lost_node_and_controller_are_shown(browser):
         cluster.lose_controller(None)
         browser.wait_for("document.querySelectorAll('#banners > *').length === 0")
         browser.click("#tab-events")
-        has(browser, "table", "node 2 of group 101 doesn't answer")
+        has(browser, "table", "replica 2 of group 101 doesn't answer")
         clean(browser)
 
 

@@ -77,7 +77,7 @@ class Cluster:
         self.keys[b"long"] = b"x" * 5000
         self.keys[b"wide"] = b"x" + "\u00e9\u20ac\U0001f40b".encode() * 100
         for number in range(30):
-            self._event("leader", "info", f"node 0 of group {owners[number % groups]} leads in term {number % 5 + 1}", owners[number % groups], 0)
+            self._event("leader", "info", f"replica 0 of group {owners[number % groups]} leads in term {number % 5 + 1}", owners[number % groups], 0)
         self.samples = [self._sample(time.time() - (3600 - index) * interval_ms / 1000, index) for index in range(3600)]
         self.collected = time.time()
 
@@ -159,14 +159,14 @@ class Cluster:
             self.missing[(gid, number)] = {"groupId": gid, "nodeId": number, "address": node["address"], "error": node["error"], "since": now}
             if self.groups[gid]["leader"] == number:
                 self.groups[gid]["leader"] = None
-            self._event("node-lost", "warning", f"node {number} of group {gid} doesn't answer", gid, number)
+            self._event("node-lost", "warning", f"replica {number} of group {gid} doesn't answer", gid, number)
         self.update()
 
     def find_node(self, gid, number):
         with self.lock:
             self.groups[gid]["nodes"][number].update(healthy=True, error=None, downSince=None)
             self.missing.pop((gid, number), None)
-            self._event("node-found", "info", f"node {number} of group {gid} answers again", gid, number)
+            self._event("node-found", "info", f"replica {number} of group {gid} answers again", gid, number)
         self.update()
 
     def change_leader(self, gid, number):
@@ -176,7 +176,7 @@ class Cluster:
             for node in group["nodes"]:
                 node["role"] = "Leader" if node["id"] == number else "Follower"
                 node["term"] += 1
-            self._event("leader", "info", f"node {number} of group {gid} leads in term {group['nodes'][0]['term']}", gid, number)
+            self._event("leader", "info", f"replica {number} of group {gid} leads in term {group['nodes'][0]['term']}", gid, number)
         self.update()
 
     def start_move(self, number, to, total=10_000_000):
