@@ -290,7 +290,8 @@ extension World {
         do {
             try replay.run(plan, to: .time(plan.time)) { [archive, clusterID] in try archive.read($0, clusterID) }
         } catch let skew as LogReplay.ClockSkew {
-            if expiries.lastUntrusted.isEmpty {
+            // One slow clock is enough while another voter is down.
+            if nodes.allSatisfy({ $0.clockTrustedAt == 0 }) {
                 try violate("a restore to \(plan.time) blames the clocks of group \(skew.gid), which were correct")
             }
             return report.earlyStops += 1
