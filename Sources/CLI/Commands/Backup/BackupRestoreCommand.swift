@@ -164,11 +164,14 @@ struct BackupRestoreCommand: AsyncParsableCommand, RedisKeyCommand {
     private func restore(_ location: BackupLocation) async throws -> Outcome {
         guard let point = time.at else { return try await restore(LocalArchive(location.description)) }
         let staging = BackupStaging()
+        // The signal handler can keep the object alive until the process has ended.
+        defer { staging.remove() }
         let signals = SignalWatch { number in
-            ReaderLease.endAll()
-            staging.abandon()
             note("flotilla: interrupted; repeat the command to restore the remaining keys")
-            Self.exit(withError: ExitCode(128 + number))
+            ReaderLease.endAll()
+            // The replay is still running, so nothing may delay the exit.
+            staging.abandon()
+            ProcessEnd.now(128 + number)
         }
         defer { signals.end() }
         let archive = try LocalArchive(location.description, at: point, in: staging, takesLease: true)
