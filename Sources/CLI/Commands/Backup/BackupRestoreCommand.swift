@@ -164,8 +164,6 @@ struct BackupRestoreCommand: AsyncParsableCommand, RedisKeyCommand {
     private func restore(_ location: BackupLocation) async throws -> Outcome {
         guard let point = time.at else { return try await restore(LocalArchive(location.description)) }
         let staging = BackupStaging()
-        // The signal handler can keep the object alive until the process has ended.
-        defer { staging.remove() }
         let signals = SignalWatch { number in
             note("flotilla: interrupted; repeat the command to restore the remaining keys")
             ReaderLease.endAll()

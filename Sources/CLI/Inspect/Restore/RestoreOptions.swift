@@ -53,9 +53,9 @@ package struct RestoreOptions: ParsableArguments {
         note("replaying the log to \(point.text)")
         let staging = BackupStaging()
         let signals = SignalWatch { number in
+            note("flotilla: interrupted; nothing was restored")
             ReaderLease.endAll()
             staging.abandon()
-            note("flotilla: interrupted; nothing was restored")
             ProcessEnd.now(128 + number)
         }
         defer { signals.end() }
