@@ -111,4 +111,13 @@ import Testing
         #expect(pass.verifies(snapshotAt: 5) == isVerified)
         #expect(!pass.verifies(snapshotAt: 15))
     }
+
+    @Test func choiceLiftsOnlyTheQuarantinesOfEarlierChoices() {
+        let (chosen, outvoted) = (ReplicaMarks.Quarantine(index: 7, trusted: 2), ReplicaMarks.Quarantine(index: 8))
+        let marks = ReplicaMarks(staged: [
+            ReplicaMarks.quarantineName(.shard(0)): outvoted.row, ReplicaMarks.quarantineName(.shard(1)): chosen.row,
+        ])
+        #expect(marks.revocableQuarantines.map(\.scope) == [.shard(1)])
+        #expect(marks.revocableQuarantines.map(\.mark) == [chosen])
+    }
 }

@@ -95,6 +95,9 @@ package struct ReplicaComparer: Sendable {
             )
         }
         try await witness.removeMarks([ReplicaMarks.unverifiedName], noted: ReplicaMarks.unverifiedRow(at: index).note)
+        for (scope, mark) in node.integrity.marks.revocableQuarantines {
+            try await witness.removeMarks([ReplicaMarks.quarantineName(scope)], noted: mark.row.note)
+        }
     }
 
     /// The hashes of a migrating shard, once a quorum of replicas agrees with this one.
