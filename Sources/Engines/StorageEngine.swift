@@ -57,8 +57,9 @@ public protocol StorageEngine: AnyObject, Sendable {
     func ingest(_ manifest: FamilyManifest, from directory: String, into family: FamilyID) throws(EngineError)
     /// A bulk loader for an existing empty family. Migrations, Raft snapshots and repairs use it.
     ///
-    /// Snapshots may see rows before `finish`, but only all rows up to some key. The loader holds no lock between calls,
-    /// and may be released at any point. The default writes ordinary batches.
+    /// Snapshots may see rows before `finish`, but only all rows up to some key. A later read of the same snapshot may
+    /// see more of them. The loader holds no lock between calls, and may be released at any point. The default writes
+    /// ordinary batches.
     func loader(for family: FamilyID) throws(EngineError) -> any FamilyLoader
 
     /// Copies the engine into a new `directory`, with every write that has returned. Durable when it returns.

@@ -14,25 +14,22 @@ public struct ShardScan: Sendable {
 
     public init(_ family: FamilyID, sliceBytes: Int = 4 << 20) {
         self.family = family
-        self.sliceBytes = sliceBytes
+        self.sliceBytes = max(1, sliceBytes)
     }
 
     /// Reads at least one row, if any is left.
     public mutating func readSlice(in view: any ReadView) throws(EngineError) {
-        var (found, bytes, last) = (hashes, 0, [UInt8]?.none)
+        var (found, bytes, last) = (hashes, 0, [UInt8]())
+        // The last key must come from this cursor: a second one can see rows that have been loaded since.
         try view.scan(family, lower: next) { [sliceBytes] key, value in
             ShardRows.add(key: key, value: value, to: &found)
             bytes += key.count + value.count
-            if bytes >= sliceBytes { last = Array(key) }
+            last.removeAll(keepingCapacity: true)
+            last.append(contentsOf: key)
             return bytes < sliceBytes
         }
-        isOver = last == nil
-        if isOver, bytes > 0 {
-            last = try view.cursor(family, lower: next, upper: nil, reverse: true, reading: .keys).next { key, _ in
-                Array(key)
-            }
-        }
-        if let last { next = last + [0] }
+        isOver = bytes < sliceBytes
+        if bytes > 0 { next = last + [0] }
         hashes = found
         bytesRead += UInt64(bytes)
     }
