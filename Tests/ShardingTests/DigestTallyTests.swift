@@ -112,12 +112,15 @@ import Testing
         #expect(!pass.verifies(snapshotAt: 15))
     }
 
-    @Test func choiceLiftsOnlyTheQuarantinesOfEarlierChoices() {
-        let (chosen, outvoted) = (ReplicaMarks.Quarantine(index: 7, trusted: 2), ReplicaMarks.Quarantine(index: 8))
-        let marks = ReplicaMarks(staged: [
-            ReplicaMarks.quarantineName(.shard(0)): outvoted.row, ReplicaMarks.quarantineName(.shard(1)): chosen.row,
-        ])
-        #expect(marks.revocableQuarantines.map(\.scope) == [.shard(1)])
-        #expect(marks.revocableQuarantines.map(\.mark) == [chosen])
+    /// Replica 0 is quarantined.
+    @Test(
+        arguments: [
+            ("!!-", 1, true), ("!!A", 1, true), ("!A-", 7, true), ("!AB", 1, false), ("!-A", 1, false),
+            ("!AA", 7, false), ("!!AAA", 1, false), ("!!-", nil, false),
+        ] as [(String, UInt64?, Bool)])
+    func quarantineIsLiftedOnlyIfTheChosenCopyIsGone(copies: String, chosen: UInt64?, isLifted: Bool) {
+        let mark = ReplicaMarks.Quarantine(index: 7, trusted: chosen.map { ReplicaID($0) })
+        #expect(tally(copies).hasNoDonor(for: .shard(0), mark) == isLifted)
+        #expect(!tally(copies).hasNoDonor(for: .shard(1), mark))
     }
 }

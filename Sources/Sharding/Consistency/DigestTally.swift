@@ -97,6 +97,15 @@ package struct DigestTally: Sendable {
         }
     }
 
+    /// Whether a quarantine waits for a repair that cannot happen, so that the operator may choose again.
+    ///
+    /// Two overlapping choices can quarantine each other's copy. A chosen replica that is only silent may return.
+    package func hasNoDonor(for scope: CheckScope, _ mark: ReplicaMarks.Quarantine) -> Bool {
+        guard let chosen = mark.trusted, scopes.contains(scope) else { return false }
+        if case .majority = verdict(scope) { return false }
+        return membership[chosen] == nil || digests[chosen]?[scope].isDamaged == true
+    }
+
     /// Throws unless the sender's data may be copied.
     ///
     /// - Returns: false for a snapshot that the receiver must mark as unverified.

@@ -61,13 +61,6 @@ package struct ReplicaMarks: Sendable, Equatable {
             + (unverifiedAt == nil ? [] : [Self.unverifiedName])
     }
 
-    /// The quarantines that an operator lifts by choosing this replica: those of an earlier choice, not of a majority.
-    ///
-    /// Two overlapping choices can quarantine each other's copy, and then no replica has a copy to repair from.
-    package var revocableQuarantines: [(scope: CheckScope, mark: Quarantine)] {
-        quarantined.filter { $0.value.trusted != nil }.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
-    }
-
     /// Why a scope must not be served or exported.
     ///
     /// - Parameter scope: `nil` for the whole group.

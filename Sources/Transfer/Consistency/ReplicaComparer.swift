@@ -46,7 +46,9 @@ package struct ReplicaComparer: Sendable {
     ) async throws -> ConsistencyPass {
         try witness.requireVersion()
         if trustsOwnCopy { try await trustOwnCopy() }
-        var pass = ConsistencyPass(on: node.id, trustsOwnCopy: trustsOwnCopy, rangeBytes: node.settings.checkRangeBytes)
+        let newPass = ConsistencyPass(
+            on: node.id, trustsOwnCopy: trustsOwnCopy, rangeBytes: node.settings.checkRangeBytes)
+        var (pass, lifted) = (newPass, Set<CheckScope>())
         while let range = pass.next {
             let index: LogIndex = try await checkpoint(attempts: pass.scopes.isEmpty ? 1 : Self.checkpointAttempts)
             let request: DigestRequest = DigestRequest(.range(range), at: index)
@@ -66,6 +68,10 @@ package struct ReplicaComparer: Sendable {
             }.sorted()
             if !times.isEmpty { didScan(times[(times.count - 1) / 2]) }
             try Task.checkCancellation()
+            if trustsOwnCopy, try await liftQuarantines(withoutDonorIn: tally, lifted: &lifted) {
+                pass = newPass
+                continue
+            }
             await report(pass.record(tally, at: request.index), at: request.index, in: tally.membership)
             if let bytesPerSecond, let bytes = tally.digests.values.map(\.bytesRead).max() {
                 try await node.runtime.sleep(for: .seconds(bytes) / bytesPerSecond)
@@ -95,9 +101,21 @@ package struct ReplicaComparer: Sendable {
             )
         }
         try await witness.removeMarks([ReplicaMarks.unverifiedName], noted: ReplicaMarks.unverifiedRow(at: index).note)
-        for (scope, mark) in node.integrity.marks.revocableQuarantines {
-            try await witness.removeMarks([ReplicaMarks.quarantineName(scope)], noted: mark.row.note)
+    }
+
+    /// Lifts the quarantines of an earlier choice whose copy is gone. Returns whether there were any.
+    private func liftQuarantines(withoutDonorIn tally: DigestTally, lifted: inout Set<CheckScope>) async throws -> Bool
+    {
+        let marks = node.integrity.marks.quarantined.filter { [lifted] in
+            !lifted.contains($0.key) && tally.hasNoDonor(for: $0.key, $0.value)
         }
+        for (scope, mark) in marks.sorted(by: { $0.key < $1.key }) {
+            lifted.insert(scope)
+            try await witness.removeMarks([ReplicaMarks.quarantineName(scope)], noted: mark.row.note)
+            // This pass may fail before it has compared the scope again.
+            node.integrity.suspect()
+        }
+        return !marks.isEmpty
     }
 
     /// The hashes of a migrating shard, once a quorum of replicas agrees with this one.
