@@ -41,4 +41,16 @@ import Testing
         #expect(closes(from: 20, to: 16, isBackup: isBackup))
         #expect(closes(from: 2, to: 0, isBackup: isBackup, isStalled: true))
     }
+
+    @Test(arguments: [true, false], [true, false])
+    func onlyARebuildOutlastsAStallThatPrecedesIt(isRebuild: Bool, wasStalled: Bool) {
+        var gauge = SpaceGauge(headroomBytes: 0)
+        var sample = SpaceGauge.Sample(freeBytes: 0)
+        sample.isStalled = wasStalled
+        _ = gauge.report(sample, applied: 0)
+        let allowance = StreamAllowance(gauge, yieldsToWrites: false, isRebuild: isRebuild)
+        sample.isStalled = true
+        _ = gauge.report(sample, applied: 0)
+        #expect(allowance.isExceeded(by: gauge) == !(isRebuild && wasStalled))
+    }
 }

@@ -5,9 +5,13 @@ package struct StreamAllowance: Sendable {
 
     private let initialFreeBytes: Int
     private let usableBytesMin: Int
+    private let toleratesStall: Bool
 
-    /// - Parameter yieldsToWrites: the stream ends before it makes the group refuse new data.
-    package init(_ gauge: SpaceGauge, yieldsToWrites: Bool) {
+    /// - Parameters:
+    ///   - yieldsToWrites: the stream ends before it makes the group refuse new data.
+    ///   - isRebuild: a stall that precedes the stream does not end it. The group may need the receiver for its quorum.
+    package init(_ gauge: SpaceGauge, yieldsToWrites: Bool, isRebuild: Bool = false) {
+        toleratesStall = isRebuild && gauge.isStalled
         let spare = gauge.usableBytes - SpaceGauge.usableBytesMin
         initialFreeBytes = gauge.freeBytes
         // A disk that is full already must still be backed up.
@@ -16,7 +20,7 @@ package struct StreamAllowance: Sendable {
     }
 
     package func isExceeded(by gauge: SpaceGauge) -> Bool {
-        if gauge.isStalled || gauge.usableBytes < usableBytesMin { return true }
+        if gauge.isStalled && !toleratesStall || gauge.usableBytes < usableBytesMin { return true }
         return gauge.level >= .deletesOnly && initialFreeBytes - gauge.freeBytes >= Self.recoveryBytesMax
     }
 }

@@ -55,9 +55,9 @@ package final class TransferSpace: Sendable {
     }
 
     /// Returns `nil` for a backup soon after a stream was ended, while the engine may still hold that space. It blocks.
-    func streamAllowance(isBackup: Bool) -> StreamAllowance? {
-        if isBackup, runtime.now < backupsResumeAt.withLock({ $0 }) { return nil }
-        return StreamAllowance(disk.currentGauge(), yieldsToWrites: isBackup)
+    func streamAllowance(for kind: ExportStore.Kind) -> StreamAllowance? {
+        if kind == .backup, runtime.now < backupsResumeAt.withLock({ $0 }) { return nil }
+        return StreamAllowance(disk.currentGauge(), yieldsToWrites: kind == .backup, isRebuild: kind == .snapshot)
     }
 
     /// It blocks.

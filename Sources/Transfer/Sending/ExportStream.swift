@@ -273,7 +273,7 @@ final class ExportStream: Sendable {
         node.log.info("exporting without files, because they do not fit on the disk")
         if let directory = state.withLock({ $0.directory.take() }) { node.files.directories.remove(directory) }
         node.exports.removeKept()
-        guard let allowance = node.transferSpace.streamAllowance(isBackup: kind == .backup) else { throw diskWouldFill }
+        guard let allowance = node.transferSpace.streamAllowance(for: kind) else { throw diskWouldFill }
         state.withLock { ($0.allowance, $0.reservation) = (allowance, nil) }
     }
 }
