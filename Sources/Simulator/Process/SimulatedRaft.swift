@@ -70,8 +70,7 @@ final class SimulatedRaft: RaftReplica, @unchecked Sendable {
                 }
             }
             world.report.snapshots += 1
-            // It can make staged rows stale, which the next sweep removes.
-            world.nodes[node].stagedAt = world.now
+            world.nodes[node].installedAt = world.now
             world.post(.install(snapshot), to: node)
             try world.trackDamage(in: snapshot.families, arrivingAt: node)
         }

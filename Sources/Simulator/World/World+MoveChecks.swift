@@ -264,7 +264,8 @@ extension World {
             }
         }
         // A sweep comes every 5 s.
-        if !staged.isEmpty, nodes[node].stagedAt + 7_000 < now {
+        let awaitsSweep = nodes[node].installedAt + 7_000 >= now && staged.keys.allSatisfy { $0.hasPrefix("shard/") }
+        if !staged.isEmpty, !awaitsSweep, nodes[node].stagedAt + 7_000 < now {
             try violate("\(nodes[node].name) still has \(staged.keys.sorted()) staged")
         }
     }

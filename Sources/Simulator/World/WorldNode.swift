@@ -75,6 +75,8 @@ final class WorldNode {
     var completionsUntil: UInt64 = 0
     /// When something was staged here last, by any process.
     var stagedAt: UInt64 = 0
+    /// When it last installed a snapshot, which can make staged shards stale.
+    var installedAt: UInt64 = 0
     /// The life in which damaged rows were overwritten. That process's older engine snapshots still have the damage.
     var mendedInLife: UInt64?
     /// When a write last found that a shard is lacking.
