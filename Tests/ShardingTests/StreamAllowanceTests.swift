@@ -52,5 +52,10 @@ import Testing
         sample.isStalled = true
         _ = gauge.report(sample, applied: 0)
         #expect(allowance.isExceeded(by: gauge) == !(isRebuild && wasStalled))
+        for isStalled in [false, true] {
+            sample.isStalled = isStalled
+            _ = gauge.report(sample, applied: 0)
+        }
+        #expect(allowance.isExceeded(by: gauge), "the stream may have caused the second stall")
     }
 }

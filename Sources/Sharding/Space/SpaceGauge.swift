@@ -48,6 +48,8 @@ package struct SpaceGauge: Sendable {
     /// As in the latest sample, less the pending growth.
     private(set) var freeBytes: Int = SpaceReport.unlimitedBytes
     package private(set) var isStalled: Bool = false
+    /// Tells one stall from the next.
+    private(set) var stallCount: Int = 0
     /// Negative below the floor.
     package private(set) var usableBytes: Int = SpaceReport.unlimitedBytes
     /// The size of the engine's files before the current shortage.
@@ -71,6 +73,7 @@ package struct SpaceGauge: Sendable {
     package func isLimited(freeBytes: Int) -> Bool { freeBytes - floorBytes < SpaceReport.ampleBytes }
 
     package mutating func report(_ sample: Sample, applied: LogIndex) -> SpaceReport {
+        if sample.isStalled, !isStalled { stallCount += 1 }
         (freeBytes, isStalled) = (sample.freeBytes - sample.pendingBytes, sample.isStalled)
         var rowBytesMax: Int?
         let reusable = Int(clamping: sample.engine?.reusableBytes ?? 0)

@@ -5,13 +5,13 @@ package struct StreamAllowance: Sendable {
 
     private let initialFreeBytes: Int
     private let usableBytesMin: Int
-    private let toleratesStall: Bool
+    private let toleratedStall: Int?
 
     /// - Parameters:
     ///   - yieldsToWrites: the stream ends before it makes the group refuse new data.
     ///   - isRebuild: a stall that precedes the stream does not end it. The group may need the receiver for its quorum.
     package init(_ gauge: SpaceGauge, yieldsToWrites: Bool, isRebuild: Bool = false) {
-        toleratesStall = isRebuild && gauge.isStalled
+        toleratedStall = isRebuild && gauge.isStalled ? gauge.stallCount : nil
         let spare = gauge.usableBytes - SpaceGauge.usableBytesMin
         initialFreeBytes = gauge.freeBytes
         // A disk that is full already must still be backed up.
@@ -20,7 +20,7 @@ package struct StreamAllowance: Sendable {
     }
 
     package func isExceeded(by gauge: SpaceGauge) -> Bool {
-        if gauge.isStalled && !toleratesStall || gauge.usableBytes < usableBytesMin { return true }
+        if gauge.isStalled && gauge.stallCount != toleratedStall || gauge.usableBytes < usableBytesMin { return true }
         return gauge.level >= .deletesOnly && initialFreeBytes - gauge.freeBytes >= Self.recoveryBytesMax
     }
 }
