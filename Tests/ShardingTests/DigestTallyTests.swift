@@ -115,7 +115,7 @@ import Testing
     /// Replica 0 is quarantined.
     @Test(
         arguments: [
-            ("!!-", 1, true), ("!!A", 1, true), ("!A-", 7, true), ("!AB", 1, false), ("!-A", 1, false),
+            ("!!-", 1, true), ("!!A", 1, true), ("!A-", 7, true), ("!AB", 1, false), ("!-A", 1, true),
             ("!AA", 7, false), ("!!AAA", 1, false), ("!!-", nil, false),
         ] as [(String, UInt64?, Bool)])
     func quarantineIsLiftedOnlyIfTheChosenCopyIsGone(copies: String, chosen: UInt64?, isLifted: Bool) {

@@ -99,11 +99,11 @@ package struct DigestTally: Sendable {
 
     /// Whether a quarantine waits for a repair that cannot happen, so that the operator may choose again.
     ///
-    /// Two overlapping choices can quarantine each other's copy. A chosen replica that is only silent may return.
+    /// Two overlapping choices can quarantine each other's copy, and the chosen replica can be lost.
     package func hasNoDonor(for scope: CheckScope, _ mark: ReplicaMarks.Quarantine) -> Bool {
         guard let chosen = mark.trusted, scopes.contains(scope) else { return false }
         if case .majority = verdict(scope) { return false }
-        return membership[chosen] == nil || digests[chosen]?[scope].isDamaged == true
+        return digests[chosen]?[scope].isDamaged ?? true
     }
 
     /// Throws unless the sender's data may be copied.

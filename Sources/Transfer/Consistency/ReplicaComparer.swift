@@ -68,7 +68,7 @@ package struct ReplicaComparer: Sendable {
             }.sorted()
             if !times.isEmpty { didScan(times[(times.count - 1) / 2]) }
             try Task.checkCancellation()
-            if trustsOwnCopy, try await liftQuarantines(withoutDonorIn: tally, lifted: &lifted) {
+            if trustsOwnCopy, try await liftQuarantines(withoutDonorIn: tally, at: index, lifted: &lifted) {
                 pass = newPass
                 continue
             }
@@ -104,10 +104,13 @@ package struct ReplicaComparer: Sendable {
     }
 
     /// Lifts the quarantines of an earlier choice whose copy is gone. Returns whether there were any.
-    private func liftQuarantines(withoutDonorIn tally: DigestTally, lifted: inout Set<CheckScope>) async throws -> Bool
+    private func liftQuarantines(withoutDonorIn tally: DigestTally, at index: LogIndex, lifted: inout Set<CheckScope>)
+        async throws -> Bool
     {
+        // Without its own digest, this replica may be paused for a repair that will still replace its copy.
+        guard tally.digests[node.id] != nil else { return false }
         let marks = node.integrity.marks.quarantined.filter { [lifted] in
-            !lifted.contains($0.key) && tally.hasNoDonor(for: $0.key, $0.value)
+            !lifted.contains($0.key) && $0.value.index < index && tally.hasNoDonor(for: $0.key, $0.value)
         }
         for (scope, mark) in marks.sorted(by: { $0.key < $1.key }) {
             lifted.insert(scope)
