@@ -140,25 +140,17 @@ def package_kubernetes_init_job_can_be_repeated(engine):
             run(PROGRAM, *arguments, "--endpoints", cluster.endpoints, "--replicas", "1", "--shards", "2")
 
 
-def host_metrics(engine):
-    with ManagedCluster(engine, hosts=1) as cluster:
-        cluster.init("--replicas", "1")
-        target = f"{cluster.path}/backups"
-        cluster.run("backup", "schedule", "--every", "1h", "--keep", "1", "--to", target, "--continuous")
-
-        def complete_page():
-            page = run("curl", "-fsS", "--noproxy", "*", f"http://127.0.0.1:{cluster.hosts[0].http_port}/metrics")
-            return all(f"flotilla_{name}" in page for name in ("backup_log_", "hosts", "health_problems")) and page
-
-        return wait_for("the host's metrics", complete_page, 30)
-
-
 @check(["rocksdb"])
 def package_metrics_alerts_and_panels_pass_promtool(engine):
     if not PROMTOOL:
         raise Unsupported("promtool isn't installed")
-    host_page = host_metrics(engine)
-    with Cluster(engine, replicas=2, controllers=1, shards=2, resp=True, secure=True) as cluster:
+    with (
+        ManagedCluster(engine, hosts=1) as managed,
+        Cluster(engine, replicas=2, controllers=1, shards=2, resp=True, secure=True) as cluster,
+    ):
+        managed.init("--replicas", "1")
+        backups = f"{managed.path}/backups"
+        managed.run("backup", "schedule", "--every", "1h", "--keep", "1", "--to", backups, "--continuous")
         ports = free_ports(len(cluster.nodes))
         for node, port in zip(cluster.nodes, ports, strict=True):
             node.start({"FLOTILLA_SERVER_HTTP_PORT": str(port)})
@@ -181,19 +173,11 @@ def package_metrics_alerts_and_panels_pass_promtool(engine):
         run(PROMTOOL, "check", "config", "--syntax-only", DEPLOY / "prometheus/prometheus.yml")
         named = {name for file in files for name in re.findall(r"\b(?:flotilla|process)_\w+", file.read_text())}
 
+        curl = ["curl", "-fsS", "--noproxy", "*", "--cacert", f"{cluster.certs}/ca.crt"]
+        origins = [f"http://127.0.0.1:{managed.host.http_port}", *(f"https://127.0.0.1:{port}" for port in ports[:3])]
+
         def complete_pages():
-            pages = [host_page] + [
-                run(
-                    "curl",
-                    "-fsS",
-                    "--noproxy",
-                    "*",
-                    "--cacert",
-                    f"{cluster.certs}/ca.crt",
-                    f"https://127.0.0.1:{port}/metrics",
-                )
-                for port in ports[:3]
-            ]
+            pages = [run(*curl, f"{origin}/metrics") for origin in origins]
             missing = named - set(re.findall(r"^\w+", "".join(pages), re.M))
             require(not missing, f"no node has {missing}")
             return pages
