@@ -75,6 +75,8 @@ package enum ClusterFeature: CaseIterable, Sendable {
     case groupMinimum
     /// The schedule can archive the log, and a flush is logged as such on every path.
     case continuousBackups
+    /// Maintenance writes no key sample into a shard without keys, which some replicas store as no family at all.
+    case emptyShards
 
     /// The cluster version that introduced the feature.
     package var version: ClusterVersion {
@@ -87,7 +89,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .collectionMaintenance, .scriptBatches, .wakeBatches, .keyspaceNotifications: .v4
         case .shardClockRestarts, .placementBySize, .hostSettings, .compressedArchives, .backupChecks: .v5
         case .renewals, .putVersions, .fairWatches: .v5
-        case .forkRecords, .reservedSessions, .scoreAggregation, .groupMinimum, .continuousBackups: .v6
+        case .forkRecords, .reservedSessions, .scoreAggregation, .groupMinimum, .continuousBackups, .emptyShards: .v6
         }
     }
 
@@ -134,6 +136,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .scoreAggregation: "combining scores as Redis does"
         case .groupMinimum: "setting the number of groups"
         case .continuousBackups: "archiving the log"
+        case .emptyShards: "skipping empty shards"
         }
     }
 }

@@ -55,15 +55,20 @@ extension GroupMachine {
         guard version.supports(.keySamples) else { return }
         for shard in served {
             guard let family = context.families[ShardRecord.family(shard)] else { continue }
-            var sample: KeySample = KeySample(row: try context.getUnlessLost(family, [KeyRows.sample]))
+            let stored = try context.getUnlessLost(family, [KeyRows.sample])
+            var sample = KeySample(row: stored)
             guard !sample.frontier.isEmpty else { continue }
-            try Self.backfill(&sample, in: family, &context)
+            let hasKeys = try Self.backfill(&sample, in: family, &context)
+            // Another replica may have no family for an empty shard, and must choose the same shard as this one.
+            guard hasKeys || stored != nil || !version.supports(.emptyShards) else { continue }
             return try setRow(shard, family, [KeyRows.sample], sample.row, at: index, in: &context)
         }
     }
 
+    /// Returns false if no key was left to count.
+    @discardableResult
     private static func backfill(_ sample: inout KeySample, in family: FamilyID, _ context: inout ApplyContext)
-        throws(EngineError)
+        throws(EngineError) -> Bool
     {
         var budget: RowBudget = KeySample.backfill
         let rows: [[UInt8]]
@@ -72,10 +77,12 @@ extension GroupMachine {
         } catch {
             try context.acceptLoss(error)
             // The estimate leaves out the remaining keys, because another attempt would fail too.
-            return sample.frontier = []
+            sample.frontier = []
+            return true
         }
         sample.count += UInt64(rows.count { $0.dropFirst().withUnsafeBytes(KeySample.includes) })
         sample.frontier = budget.isSpent ? rows[rows.count - 1] + [0] : []
+        return !rows.isEmpty
     }
 }
 
@@ -90,9 +97,16 @@ extension GroupReader {
     package func unsampledFamilies() throws(EngineError) -> [FamilyID] {
         var families: [FamilyID] = []
         for (shard, record) in try records() where record.state == .serving {
-            if let family = try family(shard), try estimatedKeys(in: family) == nil { families.append(family) }
+            guard let family = try family(shard), try estimatedKeys(in: family) == nil else { continue }
+            // An unreadable key counts as a key.
+            if (try? hasKeys(in: family)) != false { families.append(family) }
         }
         return families
+    }
+
+    private func hasKeys(in family: FamilyID) throws(EngineError) -> Bool {
+        let keys = try view.cursor(family, lower: [KeyRows.user], upper: [KeyRows.user + 1], reverse: false)
+        return try keys.next { _, _ in true } ?? false
     }
 
     /// Counts a shard's live keys and their bytes. It stops after `rowsMax` rows or `bytesMax` bytes.
