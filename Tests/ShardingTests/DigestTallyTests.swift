@@ -116,11 +116,12 @@ import Testing
     @Test(
         arguments: [
             ("!!-", 1, true), ("!!A", 1, true), ("!A-", 7, true), ("!AB", 1, false), ("!-A", 1, true),
-            ("!AA", 7, false), ("!!AAA", 1, false), ("!!-", nil, false),
+            ("!AA", 7, false), ("!!AAA", 1, false), ("!!-", nil, false), ("-!A", 1, false),
         ] as [(String, UInt64?, Bool)])
     func quarantineIsLiftedOnlyIfTheChosenCopyIsGone(copies: String, chosen: UInt64?, isLifted: Bool) {
         let mark = ReplicaMarks.Quarantine(index: 7, trusted: chosen.map { ReplicaID($0) })
-        #expect(tally(copies).hasNoDonor(for: .shard(0), mark) == isLifted)
-        #expect(!tally(copies).hasNoDonor(for: .shard(1), mark))
+        #expect(tally(copies).hasNoDonor(for: .shard(0), mark, on: 0, at: 8) == isLifted)
+        #expect(!tally(copies).hasNoDonor(for: .shard(1), mark, on: 0, at: 8))
+        #expect(!tally(copies).hasNoDonor(for: .shard(0), mark, on: 0, at: 7))
     }
 }

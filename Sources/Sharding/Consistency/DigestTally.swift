@@ -100,8 +100,14 @@ package struct DigestTally: Sendable {
     /// Whether a quarantine waits for a repair that cannot happen, so that the operator may choose again.
     ///
     /// Two overlapping choices can quarantine each other's copy, and the chosen replica can be lost.
-    package func hasNoDonor(for scope: CheckScope, _ mark: ReplicaMarks.Quarantine) -> Bool {
-        guard let chosen = mark.trusted, scopes.contains(scope) else { return false }
+    ///
+    /// - Parameter index: the log index of the digests. They say nothing about a later quarantine.
+    package func hasNoDonor(
+        for scope: CheckScope, _ mark: ReplicaMarks.Quarantine, on replica: ReplicaID, at index: LogIndex
+    ) -> Bool {
+        guard let chosen = mark.trusted, mark.index < index, scopes.contains(scope) else { return false }
+        // Without its own digest, the replica may be paused for a repair that will still replace its copy.
+        guard digests[replica] != nil else { return false }
         if case .majority = verdict(scope) { return false }
         return digests[chosen]?[scope].isDamaged ?? true
     }

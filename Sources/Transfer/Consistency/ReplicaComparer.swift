@@ -107,10 +107,8 @@ package struct ReplicaComparer: Sendable {
     private func liftQuarantines(withoutDonorIn tally: DigestTally, at index: LogIndex, lifted: inout Set<CheckScope>)
         async throws -> Bool
     {
-        // Without its own digest, this replica may be paused for a repair that will still replace its copy.
-        guard tally.digests[node.id] != nil else { return false }
         let marks = node.integrity.marks.quarantined.filter { [lifted] in
-            !lifted.contains($0.key) && $0.value.index < index && tally.hasNoDonor(for: $0.key, $0.value)
+            !lifted.contains($0.key) && tally.hasNoDonor(for: $0.key, $0.value, on: node.id, at: index)
         }
         for (scope, mark) in marks.sorted(by: { $0.key < $1.key }) {
             lifted.insert(scope)
