@@ -1,4 +1,5 @@
 import Engines
+import FlotillaDataModel
 import FlotillaSharding
 import Keyspace
 import RaftLog
@@ -43,6 +44,17 @@ import Testing
     @Test func version5StillSamplesAnEmptyFamily() throws {
         let bench = try replica(.v5, hasFamily: true)
         try bench.run(.passTime)
-        #expect(try bench.reader.estimatedKeys(in: #require(try bench.reader.family(0))) == 0)
+        #expect(try bench.reader.hashes(0) != ShardHashes())
+    }
+
+    @Test func aGroupOfOneReplacesTheDamagedSampleOfAShardWithoutKeys() throws {
+        let bench = try replica(.v5, hasFamily: true)
+        try bench.run(.passTime)
+        try bench.run(.activateVersion(.init(.v6, prepared: activationOfVersion3.prepared)))
+        let family = try #require(try bench.reader.family(0))
+        bench.engine.damage(family, key: [KeyRows.sample])
+        #expect(throws: EngineError.self) { try bench.reader.estimatedKeys(in: family) }
+        try bench.run(.passTime)
+        #expect(try bench.reader.estimatedKeys(in: family) == 0)
     }
 }

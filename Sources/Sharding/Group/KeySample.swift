@@ -55,7 +55,9 @@ extension GroupMachine {
         guard version.supports(.keySamples) else { return }
         for shard in served {
             guard let family = context.families[ShardRecord.family(shard)] else { continue }
-            let stored = try context.getUnlessLost(family, [KeyRows.sample])
+            // A lost row starts again, also in a shard without keys.
+            var stored: [UInt8]? = KeySample(row: nil).row
+            do { stored = try context.get(family, [KeyRows.sample]) } catch { try context.acceptLoss(error) }
             var sample = KeySample(row: stored)
             guard !sample.frontier.isEmpty else { continue }
             let hasKeys = try Self.backfill(&sample, in: family, &context)
@@ -89,7 +91,11 @@ extension GroupMachine {
 extension GroupReader {
     /// `nil` until the sample covers the whole shard.
     package func estimatedKeys(in family: FamilyID) throws(EngineError) -> UInt64? {
-        let sample: KeySample = KeySample(row: try view.get(family, key: [KeyRows.sample]))
+        guard let row = try view.get(family, key: [KeyRows.sample]) else {
+            // An unreadable key counts as a key.
+            return (try? hasKeys(in: family)) == false ? 0 : nil
+        }
+        let sample = KeySample(row: row)
         return sample.frontier.isEmpty ? sample.count &* KeySample.ratio : nil
     }
 
@@ -97,9 +103,7 @@ extension GroupReader {
     package func unsampledFamilies() throws(EngineError) -> [FamilyID] {
         var families: [FamilyID] = []
         for (shard, record) in try records() where record.state == .serving {
-            guard let family = try family(shard), try estimatedKeys(in: family) == nil else { continue }
-            // An unreadable key counts as a key.
-            if (try? hasKeys(in: family)) != false { families.append(family) }
+            if let family = try family(shard), try estimatedKeys(in: family) == nil { families.append(family) }
         }
         return families
     }
