@@ -91,6 +91,12 @@ extension World {
         guard administrator.isJoined else { return join(administrator.founders) }
         if let lostTarget { return .abort(shard: lostTarget.move.shard, isForced: true) }
         if let lostGroup { return .giveUp(lostGroup) }
+        // The last group with a weight may leave while no shard has been served. Another one then needs a weight.
+        if isHealed, let map = maps.last, map.openGroups.isEmpty,
+            let gid = map.groups.filter({ !$0.value.isLeaving }).keys.min()
+        {
+            return .weigh([gid: .one])
+        }
         guard !isHealed, administrator.actions < options.actionsMax, let map = administrator.map else { return nil }
         administrator.actions += 1
         if options.scenario != nil {
