@@ -54,6 +54,20 @@ import Testing
         #expect(try problems(of: "h2") == [])
     }
 
+    @Test mutating func aLeavingVoterCountsDuringAnElection() throws {
+        let old = try #require(cluster.registry.replicas(on: "h2").first { $0.gid == 100 })
+        (cluster.failed, cluster.catchesUp) = ([old.name], false)
+        cluster.run(30)
+        (cluster.failed, cluster.catchesUp) = ([], true)
+        for _ in 0..<30 where !cluster.replicas.contains(where: { $0.state == .leaving }) { cluster.run(1) }
+        try #require(cluster.members[100]?.count(where: \.isVoter) == 4)
+        let election: (inout NodeStatus) -> Void = { ($0.role, $0.leaderID) = (.candidate, nil) }
+        #expect(try problems(of: "h2", changing: election).count { $0.contains("same host") } == 1)
+        #expect(try problems(of: "h0", changing: election) == [])
+        cluster.failed = Set(cluster.replicas.filter { $0.state == .leaving }.map(\.name))
+        #expect(try problems(of: "h2", changing: election).contains { $0.contains("does not respond") })
+    }
+
     @Test mutating func ownFaultsCount() throws {
         let faults: [(inout NodeStatus) -> Void] = [
             { $0.alarms = [.init(.damagedShard, "")] }, { $0.alarms = [.init(.unverifiedSnapshot, "")] },

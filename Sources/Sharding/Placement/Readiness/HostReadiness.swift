@@ -36,11 +36,17 @@ package struct HostReadiness: Sendable {
         }
     }
 
+    /// For a group without a leader. The registry does not show whether a joining or leaving replica votes.
+    private func possibleVoters(of group: ManagedGroup, _ statuses: [NodeStatus]) -> [UInt64] {
+        let reported = statuses.flatMap(\.members).filter(\.isVoter).map(\.id)
+        return group.replicas.filter { $0.state == .member || $0.state.runs && reported.contains($0.id) }.map(\.id)
+    }
+
     private func problem(
         of replica: ManagedReplica, in group: ManagedGroup, _ statuses: [NodeStatus], _ committed: UInt64
     ) -> String? {
         let leader = statuses.leader
-        let voters = leader?.members.filter(\.isVoter).map(\.id) ?? group.members.map(\.id)
+        let voters = leader?.members.filter(\.isVoter).map(\.id) ?? possibleVoters(of: group, statuses)
         let isSurplus = !voters.contains(replica.id) && voters.count >= registry.settings.replicas
         guard replica.host == host.id else {
             return isSurplus && leader != nil ? nil : "it was lost with the host's directory, and is not replaced yet"
