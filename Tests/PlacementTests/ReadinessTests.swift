@@ -2,6 +2,8 @@ import FlotillaPlacement
 import Keyspace
 import Testing
 
+private func election(_ status: inout NodeStatus) { (status.role, status.leaderID) = (.candidate, nil) }
+
 @Suite struct ReadinessTests {
     var cluster = ModelCluster(hosts: 3)
 
@@ -33,7 +35,9 @@ import Testing
         cluster.add()
         cluster.run(30)
         #expect(cluster.replicas.contains { $0.gid == 100 && $0.state == .joining })
-        for host in cluster.registry.hosts { #expect(try problems(of: host.id) == []) }
+        for host in cluster.registry.hosts {
+            #expect(try problems(of: host.id) + problems(of: host.id, changing: election) == [])
+        }
     }
 
     @Test mutating func replacementOfADeadVoterCounts() throws {
@@ -41,6 +45,7 @@ import Testing
         cluster.add()
         cluster.run(120)
         #expect(try problems(of: "h3").count == 2)
+        #expect(try problems(of: "h3", changing: election).count == 2)
     }
 
     @Test mutating func aReplicaThatReturnsBesideItsReplacementCounts() throws {
@@ -61,9 +66,16 @@ import Testing
         (cluster.failed, cluster.catchesUp) = ([], true)
         for _ in 0..<30 where !cluster.replicas.contains(where: { $0.state == .leaving }) { cluster.run(1) }
         try #require(cluster.members[100]?.count(where: \.isVoter) == 4)
-        let election: (inout NodeStatus) -> Void = { ($0.role, $0.leaderID) = (.candidate, nil) }
         #expect(try problems(of: "h2", changing: election).count { $0.contains("same host") } == 1)
         #expect(try problems(of: "h0", changing: election) == [])
+        // The leaving replica has not applied its removal.
+        let removed = try problems(of: "h2") { status in
+            election(&status)
+            guard status.gid == 100, status.id != old.id else { return }
+            status.members.removeAll { $0.id == old.id }
+            status.lastApplied += 1
+        }
+        #expect(removed == [])
         cluster.failed = Set(cluster.replicas.filter { $0.state == .leaving }.map(\.name))
         #expect(try problems(of: "h2", changing: election).contains { $0.contains("does not respond") })
     }

@@ -38,7 +38,7 @@ package struct HostReadiness: Sendable {
 
     /// For a group without a leader. The registry does not show whether a joining or leaving replica votes.
     private func possibleVoters(of group: ManagedGroup, _ statuses: [NodeStatus]) -> [UInt64] {
-        let reported = statuses.flatMap(\.members).filter(\.isVoter).map(\.id)
+        let reported = statuses.max { $0.lastApplied < $1.lastApplied }?.members.filter(\.isVoter).map(\.id) ?? []
         return group.replicas.filter { $0.state == .member || $0.state.runs && reported.contains($0.id) }.map(\.id)
     }
 
@@ -52,9 +52,8 @@ package struct HostReadiness: Sendable {
             return isSurplus && leader != nil ? nil : "it was lost with the host's directory, and is not replaced yet"
         }
         // The replacement of a dead voter is no additional learner.
-        if isSurplus, leader?.members.contains(where: { $0.id == replica.replaces && $0.isInactive }) != true {
-            return nil
-        }
+        let dead = leader?.members.filter(\.isInactive).map(\.id) ?? voters.filter { !statuses.map(\.id).contains($0) }
+        if isSurplus, !dead.contains(where: { $0 == replica.replaces }) { return nil }
         let hasQuorum = leader != nil || 2 * statuses.count { voters.contains($0.id) } > voters.count
         guard let own = statuses.first(where: { $0.id == replica.id }) else {
             // Keys are served without the controller, so the loss of all its replicas must leave the hosts ready.
