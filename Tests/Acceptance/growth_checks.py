@@ -92,6 +92,9 @@ def hosts_return_at_new_addresses_and_lower_their_replica_count(engine):
         mistyped = f"{pairs[2].split('=')[0]}=127.0.0.1:207"
         cluster.host.flags = ["--moved", ",".join([*pairs[:2], mistyped])]
         cluster.start()
+        # The typo shows once the controller has stored the move. A lost election delays that by up to 18 s.
+        moved = cluster.hosts[2].address
+        wait_for("the new address", lambda: any(host["address"] == moved for host in cluster.overview()["hosts"]))
         cluster.host.wait_for_log(f"--moved has {mistyped},")
         cluster.host.kill(signal.SIGTERM)
         cluster.host.flags = []
