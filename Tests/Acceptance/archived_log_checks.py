@@ -165,7 +165,8 @@ def archived_log_undoes_a_flushall_after_growth_failover_and_cluster_loss(engine
         [window] = windows(old)
         require(window.keys() == {"startMs", "endMs"} and window["startMs"] == first["startMs"], [first, window])
         require(window["endMs"] >= flushed, f"{window} ends before {flushed}")
-        [reported] = old.json("status")["restoreWindows"]
+        # `status` exits with 1 until the killed replica has restarted and caught up.
+        [reported] = wait_for("a healthy cluster", lambda: old.json("status"))["restoreWindows"]
         require(reported["startMs"] == first["startMs"] and reported["endMs"] >= flushed, reported)
         groups = {int(row["position"].split(":")[0]) for row in writes(old, target, "--command", "rpush")}
         require(groups == before, f"the log has only the groups {groups} of {before}")
