@@ -55,16 +55,21 @@ extension World {
         try cutPower(of: machine, for: 0)
     }
 
+    /// The nodes that no host will start again, but that count toward the quorum until their removal is applied.
+    func lostVoters(of gid: GroupID) -> [Int] {
+        let members = groups[gid].nodes
+        return members.filter { node in
+            (isRetired(node) || managed.destroyed.contains(node))
+                && members.contains { nodes[$0].shell?.driver.core.membership.voters.contains(nodes[node].id) == true }
+        }
+    }
+
     /// No group may lose a second replica before the first is replaced.
     private func canLose(_ machines: [ManagedHosts.Machine]) -> Bool {
         let lost = Set((machines + managed.machines.filter(\.isDestroyed)).map(\.report.id))
         return managed.registry.groups.allSatisfy { group in
-            let members = groups[group.gid].nodes
-            // A replica that has left the registry votes until its removal is applied.
-            let lostVoters = members.flatMap { nodes[$0].shell?.driver.core.membership.voters ?? [] }.map(\.rawValue)
-                .filter { managed.destroyed.contains(members[Int($0)]) }
             let running = group.replicas.filter { $0.state.runs && $0.host.map(lost.contains) == true }.map(\.id)
-            let affected = Set(running + lostVoters).count
+            let affected = Set(running + lostVoters(of: group.gid).map { nodes[$0].id.rawValue }).count
             return affected == 0 || (affected == 1 && groups[group.gid].ailing == nil && !hasSilentDamage(group.gid))
         }
     }

@@ -19,7 +19,7 @@ extension World {
     func canLoseDisk(_ node: Int) -> Bool {
         let group = groups[nodes[node].group]
         guard !options.wipesReadyHosts, !pairsFaults, !returnsToOneReplica, group.ailing == nil,
-            !hasSilentDamage(group.gid),
+            !hasSilentDamage(group.gid), lostVoters(of: group.gid).isEmpty,
             let leader = leader(of: nodes[node].group),
             let membership = nodes[leader].shell?.driver.core.membership
         else { return false }
@@ -104,25 +104,12 @@ extension World {
         nodes[node].fullUntil = 0
     }
 
-    /// Whether the node's group has a leader, and no running replica counts the node as a voter.
-    private func isRemoved(_ node: Int) -> Bool {
-        let gid = nodes[node].group
-        return leader(of: gid) != nil
-            && !groups[gid].nodes.contains {
-                nodes[$0].shell?.driver.core.membership.voters.contains(nodes[node].id) == true
-            }
-    }
-
     /// The operator looks at the logs and now and then reads through a disk, replaces what is damaged, and has the group
     /// take the new disk for the old one.
     mutating func replaceDisk(of group: GroupID) throws {
         guard let ailing = groups[group].ailing else { return }
         let node = ailing.node
-        if isRetired(node), !nodes[node].isUp {
-            // A replica that has left the registry counts toward the quorum until the group has removed it.
-            if isRemoved(node) { groups[group].ailing = nil }
-            return
-        }
+        if isRetired(node), !nodes[node].isUp { return groups[group].ailing = nil }
         if ailing.repairsItself {
             guard nodes[node].isUp, !nodes[node].disk.isDamaged, try marks(node).quarantined.isEmpty else { return }
             // A power failure would bring overwritten rows back.
