@@ -93,4 +93,16 @@ import Testing
         #expect(cluster.members[100]?.contains { $0.id == 2 } == false)
         #expect(cluster.registry.replicas(on: "h2").map(\.name) == ["controller-2"])
     }
+
+    /// A replica that does not respond keeps its old address in its group.
+    @Test mutating func copyThatIsSetAsideLeavesItsGroupAfterItsHostHasMoved() {
+        cluster.adjust = { status, _ in
+            if status.gid == 100, status.id > 0 { status.alarms = [.init(.unverifiedSnapshot, "")] }
+        }
+        (cluster.failed, cluster.directories["h2"]) = (["group-100-2"], ["group-100-2"])
+        cluster.members[100]?[2] = .init(id: 2, address: "old:5006", isVoter: true)
+        cluster.run(130)
+        #expect(cluster.registry[group: 100]?[replica: 2] == nil)
+        #expect(cluster.members[100]?.map(\.id) == [0, 1, 3])
+    }
 }

@@ -144,7 +144,9 @@ extension PlanningRound {
     private mutating func removeMember(of group: ManagedGroup, _ view: GroupView) -> Bool {
         let unwanted = view.members.filter { member in
             // It was set aside, or a delayed request has added a replica that has been deleted since.
-            guard let replica = group[replica: member.id] else { return !member.isActive && isManaged(member.address) }
+            guard let replica = group[replica: member.id] else {
+                return !member.isActive && isManaged(member, of: group.gid)
+            }
             return [.leaving, .abandoned, .retired, .deletable].contains(replica.state)
         }
         let healthy = view.healthy(group.members)
@@ -163,7 +165,10 @@ extension PlanningRound {
         return true
     }
 
-    private func isManaged(_ address: String) -> Bool { registry.hosts.contains { $0.owns(address) } }
+    /// A member that has not run since its host moved still has its old address, so its directory identifies it.
+    private func isManaged(_ member: GroupView.Member, of gid: GroupID) -> Bool {
+        registry.hosts.contains { $0.owns(member.address) || directoryIDs(of: gid, on: $0).contains(member.id) }
+    }
 
     private mutating func addMembers(of group: ManagedGroup, _ view: GroupView) -> Bool {
         // A sole voter waits only for the learners that it knows, so it gets them together.
