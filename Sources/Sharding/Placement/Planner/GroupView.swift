@@ -41,8 +41,6 @@ struct GroupView: Sendable {
         }
     }
 
-    var dataBytes: UInt64 { leader.storageBytes - min(leader.storageBytes, leader.reusableBytes) }
-
     var hasSoleVoter: Bool { members.count(where: \.isVoter) == 1 }
 
     subscript(id: UInt64) -> Member? { members.first { $0.id == id } }

@@ -163,7 +163,7 @@ struct PlanningRound {
     func status(of replica: ManagedReplica) -> NodeStatus? { statuses[replica.gid]?.first { $0.id == replica.id } }
     func isShortOfSpace(_ replica: ManagedReplica) -> Bool { status(of: replica)?.isShortOfSpace == true }
 
-    func dataBytes(of gid: GroupID) -> UInt64 { planner.views[gid]?.dataBytes ?? 0 }
+    func dataBytes(of gid: GroupID) -> UInt64 { planner.dataBytes[gid, default: 0] }
 
     func report(of replica: ManagedReplica) -> HostReport.Replica? {
         planner.report(of: replica.host, now: now)?.replicas[replica.name]

@@ -39,7 +39,7 @@ extension ReplicaPlanner {
             return
                 "\(count) replicas need as many hosts, but \(live.count) can take replicas; add hosts with `flotilla start --join HOST:PORT`"
         }
-        let data = views.values.reduce(0) { $0 + Double($1.dataBytes) }
+        let data = dataBytes.values.reduce(0) { $0 + Double($1) }
         guard live.reduce(0, { $0 + min($1.capacity, data) }) < Double(count) * data else { return nil }
         return
             "the disks cannot hold \(count) copies of \(Int(data / 1_048_576)) MiB; free space on \(smallest.address), or add a host"

@@ -41,6 +41,8 @@ package struct ReplicaPlanner: Sendable {
     let startedAt: UInt64
     private(set) var contacts: [HostID: Contact] = [:]
     private(set) var views: [GroupID: GroupView] = [:]
+    /// The size of each group's data. A group without a leader keeps its last size.
+    private(set) var dataBytes: [GroupID: UInt64] = [:]
     /// By replica name: since when neither the controller nor the group's leader has reached it.
     private(set) var missingSince: [String: UInt64] = [:]
     /// By replica name.
@@ -139,7 +141,7 @@ package struct ReplicaPlanner: Sendable {
     private mutating func observe(_ registry: HostRegistry, _ statuses: [GroupID: [NodeStatus]], now: UInt64) {
         let old = self
         (views, missingSince, stalls, unavailableSince, memberAddresses) = ([:], [:], [:], [:], [:])
-        unmeasured = [:]
+        (unmeasured, dataBytes) = ([:], [:])
         if assignment.groups != registry.groups { assignment = (registry.groups, registry.revision) }
         contacts = contacts.filter { now < $1.time + timing.hostTimeout || registry[host: $0] != nil }
         failures = failures.filter { now < $1.time + 2 * timing.backoff.upperBound }
@@ -147,6 +149,10 @@ package struct ReplicaPlanner: Sendable {
             let responses = statuses[group.gid] ?? []
             let view = GroupView(responses, requiredIndex: old.views[group.gid]?.leader.commitIndex)
             views[group.gid] = view
+            let sizes = (view.map { [$0.leader] } ?? responses).map {
+                $0.storageBytes - min($0.storageBytes, $0.reusableBytes)
+            }
+            dataBytes[group.gid] = max(sizes.max() ?? 0, view == nil ? old.dataBytes[group.gid, default: 0] : 0)
             memberAddresses[group.gid] = responses.max { $0.lastApplied < $1.lastApplied }?.members.map(\.address)
             if view?.members.contains(where: \.isHealthy) != true {
                 unavailableSince[group.gid] = old.unavailableSince[group.gid] ?? now
