@@ -153,7 +153,11 @@ extension PlanningRound {
         let spare = unwanted.first { !$0.isVoter || !$0.isActive }
         let dispensable = unwanted.first { group[replica: $0.id].map { mayLeave($0, group, view) } == true }
         guard let member = spare ?? dispensable else {
-            for replica in group.replicas where replica.state == .leaving { explainStay(of: replica, in: group, view) }
+            // A member that is missing or not ready has its own activity, which tells whether an operator must act.
+            for replica in group.replicas
+            where replica.state == .leaving && (healthy.count >= wanted || needsSpace(replica, view)) {
+                explainStay(of: replica, in: group, view)
+            }
             return false
         }
         note(group.name, "removing the replica on \(group[replica: member.id].map(place) ?? member.address)")
