@@ -20,11 +20,14 @@ import Testing
         for _ in 0..<2 { cluster.add() }
         try startMove(in: &cluster)
         let change = HostChange.configure(replicas: 3, replaceAfterSeconds: nil, mayLower: false)
-        let error = #expect(throws: KvError.self) {
-            try cluster.planner.check(change, of: cluster.registry, now: cluster.now)
+        for _ in 0..<10 where cluster.registry[group: 100]?[replica: 0] != nil {
+            let error = #expect(throws: KvError.self) {
+                try cluster.planner.check(change, of: cluster.registry, now: cluster.now)
+            }
+            #expect(error?.message.contains("a replica on h0:5000 is being removed") == true)
+            cluster.run(1)
         }
-        #expect(error?.message.contains("retry once the removal of a replica has finished") == true)
-        cluster.run(10)
+        cluster.run(1)
         try cluster.planner.check(change, of: cluster.registry, now: cluster.now)
     }
 

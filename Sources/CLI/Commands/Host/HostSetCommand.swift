@@ -56,6 +56,7 @@ struct HostSetCommand: AsyncParsableCommand {
             let (overview, joined) = (listing.overview, listing.registry.groups.filter(\.isJoined))
             return overview.ready && overview.activities.allSatisfy(\.waiting)
                 && joined.allSatisfy { $0.addresses.count == listing.registry.settings.replicas }
+                && joined.flatMap(\.replicas).allSatisfy { $0.state != .leaving }
                 && joined.count { $0.gid != .controller } >= groupMinimum ?? 0
         }
     }

@@ -67,6 +67,12 @@ package struct HostDisks: Sendable {
 
     subscript(host: HostID?) -> Disk? { host.flatMap { positions[$0] }.map { all[$0] } }
 
+    /// The host's capacity if the directories of `replicas` stay. Only a replica that has responded adds to a capacity.
+    func capacity(of host: HostID, keeping replicas: [ManagedReplica]) -> Double? {
+        let kept = replicas.filter { $0.host == host }.compactMap { statuses[$0.address]?.storageBytes }
+        return self[host].map { disk in max(0, kept.reduce(disk.capacity) { $0 - Double($1) }) }
+    }
+
     /// The bins that migrations balance; `nil` stands for the groups.
     package func layout(for map: ShardMap) -> LoadPlan.Layout? { spreadsGroups ? nil : diskLayout(for: map) }
 

@@ -30,28 +30,29 @@ extension ReplicaPlanner {
     }
 
     private func problem(raisingTo count: Int, in registry: HostRegistry, now: UInt64) -> String? {
+        // Their directories would be kept until their groups have `count` other replicas.
+        let removed = registry.groups.flatMap(\.replicas).filter {
+            [.leaving, .retired, .deletable].contains($0.state)
+        }
         let live = registry.hosts.filter { $0.state == .active }.compactMap { host in
-            report(of: host.id, now: now).map { report in
-                // The directory of a leaving replica would be kept until its group has `count` other replicas.
-                let leaving = registry.replicas(on: host.id).filter { $0.state == .leaving }
-                let kept = leaving.reduce(0) { $0 + Double(dataBytes[$1.gid, default: 0]) }
-                return (capacity: disks?[host.id].map { $0.capacity - kept } ?? Double(report.freeBytes), host: host)
+            report(of: host.id, now: now).map {
+                (
+                    capacity: disks?.capacity(of: host.id, keeping: removed) ?? Double($0.freeBytes),
+                    address: host.address
+                )
             }
         }
-        guard live.count >= count,
-            let smallest = live.min(by: { ($0.capacity, $0.host.address) < ($1.capacity, $1.host.address) })
-        else {
+        guard live.count >= count, let smallest = live.min(by: <) else {
             return
                 "\(count) replicas need as many hosts, but \(live.count) can take replicas; add hosts with `flotilla start --join HOST:PORT`"
         }
         let data = dataBytes.values.reduce(0) { $0 + Double($1) }
         guard live.reduce(0, { $0 + min($1.capacity, data) }) < Double(count) * data else { return nil }
-        let isRemoving = registry.replicas(on: smallest.host.id).contains {
-            [.leaving, .retired, .deletable].contains($0.state)
-        }
-        return "the disks cannot hold \(count) copies of \(Int(data / 1_048_576)) MiB; "
-            + (isRemoving ? "retry once the removal of a replica has finished, " : "")
-            + "free space on \(smallest.host.address), or add a host"
+        let remedy =
+            removed.contains { registry[host: $0.host]?.address == smallest.address }
+            ? "a replica on \(smallest.address) is being removed; retry afterwards, or add a host"
+            : "free space on \(smallest.address), or add a host"
+        return "the disks cannot hold \(count) copies of \(Int(data / 1_048_576)) MiB; \(remedy)"
     }
 
     private func problem(withReplicas count: Int, in registry: HostRegistry, now: UInt64) -> String? {
